@@ -16,7 +16,7 @@ import { putStamp } from '../../compute-node/engine/database-file/sqlite-stamp.t
 import { NEWEST_SQLITE } from '../../compute-node/engine/wasm/sqlite-builds.ts';
 import { NEWEST_SQLITE_LEVEL } from '../../src/level/levels.ts';
 import { buildChanged, releaseAt } from '../support/processes/changed-build.ts';
-import { MAIN, RealCluster } from '../support/processes/real-cluster.ts';
+import { MAIN, RealCluster, STORAGE_NODES } from '../support/processes/real-cluster.ts';
 
 const SCHEMA = `
   CREATE TABLE t (id INTEGER PRIMARY KEY, x TEXT);
@@ -33,7 +33,11 @@ let isUpgraded = false;
 beforeAll(async () => {
   folder = await mkdtemp(join(tmpdir(), 'tidemark-old-'));
   const previous = join(await buildChanged(folder, ...releaseAt(NEWEST_SQLITE_LEVEL - 1)), 'cli/main.js');
-  cluster = await RealCluster.start({ separate: [], releaseOf: () => (isUpgraded ? MAIN : previous) });
+  cluster = await RealCluster.start({
+    separate: [],
+    environment: { TIDEMARK_BACKUP: join(folder, 'store'), TIDEMARK_BACKUP_VOLUMES: 'main' },
+    releaseOf: () => (isUpgraded ? MAIN : previous),
+  });
 });
 afterAll(async () => {
   await cluster?.destroy();
@@ -66,6 +70,11 @@ it('keeps the previous SQLite until `tidemark upgrade`, which converts the open 
   await rows('main', 'CREATE CLONE idle');
   await rows('main', 'CREATE CLONE branch');
   await rows('main', 'CREATE CLONE days');
+  await rows('main', 'CREATE CLONE salvaged');
+  await rows('main', 'CREATE CLONE shop');
+  await tidemark('deploy', 'create', 'shop');
+  await rows('shop-green', "CREATE INDEX by_day ON t (date(x, 'auto'))");
+  await tidemark('deploy', 'follow', 'shop');
   await rows('days', "CREATE UNIQUE INDEX by_day ON t (date(x, 'auto'))");
   await cluster.stop();
   isUpgraded = true;
@@ -114,6 +123,29 @@ it('merges a clone from before the move', async () => {
   await tidemark('merge', 'branch', 'main');
   expect(await rows('main', INFINITE)).toEqual([[3, '0.00']]);
   expect(await rows('main', 'PRAGMA integrity_check')).toEqual([['ok']]);
+});
+
+it('restores a state from before the move', async () => {
+  await tidemark('restore', join(folder, 'store'), 'main@old', 'restored');
+  await expectWritable('restored');
+});
+
+it('ends a deployment that began before the move', async () => {
+  await rows('shop', "UPDATE t SET x = 'Inf' WHERE id = 3");
+  await rows('shop', "UPDATE t SET x = '3' WHERE id = 3");
+  await tidemark('deploy', 'verify', 'shop');
+  await tidemark('deploy', 'switch', 'shop', '--yes');
+  const march = "SELECT id FROM t INDEXED BY by_day WHERE date(x, 'auto') = '2023-03-03'";
+  expect(await rows('shop', march)).toEqual([[2]]);
+  await expectWritable('shop');
+});
+
+it('salvages a volume that was never converted', async () => {
+  const store = join(folder, 'salvage');
+  const nodes = STORAGE_NODES.map((node) => cluster.listEntry(node)).join();
+  await promisify(execFile)(process.execPath, [MAIN, 'salvage', '--nodes', nodes, '--to', store]);
+  await tidemark('restore', store, 'salvaged', 'from-salvage');
+  await expectWritable('from-salvage');
 });
 
 it('converts an idle volume, a clone of the past and a volume after its backtrack', async () => {

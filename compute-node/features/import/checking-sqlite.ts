@@ -2,7 +2,7 @@
 import { closing } from '../../../src/base/cleanup.ts';
 import { SqlFailure } from '../../engine/api.ts';
 import { HEADER_BYTES, u32 } from '../../engine/database-file/sqlite-header.ts';
-import { type SqliteVersion, stampOf } from '../../engine/database-file/sqlite-stamp.ts';
+import { LAST_WRITER_AT, type SqliteVersion, stampOf } from '../../engine/database-file/sqlite-stamp.ts';
 import { hasBuild, NEWEST_SQLITE, PREVIOUS_SQLITE } from '../../engine/wasm/sqlite-builds.ts';
 import { computedTables } from '../../engine/worker/stamps/computed-parts.ts';
 import { ParsedSchema } from '../../engine/worker/stamps/schema-structs.ts';
@@ -11,9 +11,6 @@ import type { SqliteLibrary } from '../../engine/worker/sqlite/sqlite-library.ts
 import type { PlainFile } from '../../engine/worker/vfs/plain-file.ts';
 import type { CheckSetup } from './messages.ts';
 import { PatchedFile } from './patched-file.ts';
-
-/** SQLite notes its own version here with every commit. */
-const LAST_WRITER_AT = 96;
 
 /** A restore returns the state as it was, so the SQLite that has computed it must check it. */
 export function firstSqliteFor(setup: CheckSetup): SqliteVersion {

@@ -20,7 +20,11 @@ export const PREVIEW_MUTANTS: readonly Mutant[] = [
     arena: 'tests',
     hint: { file: MASK_TESTS, title: 'no byte of a masked' },
     edits: [
-      { file: MASK, find: 'this.#rewrite(db, target);', replace: 'target.truncate(0); copy(file, target);' },
+      {
+        file: MASK,
+        find: 'this.#connected(file, (db) => this.#rewrite(db, target));',
+        replace: 'target.truncate(0); copy(file, target);',
+      },
     ],
   },
   {

@@ -107,6 +107,20 @@ it.each([
   await fc.assert(property, { numRuns: 40 });
 });
 
+it('takes no stamp for true that release 0.10.0 has imported and written under', async () => {
+  const volume = await writtenBy(previous, ...INFINITE);
+  const page = toPageNumber(1);
+  const [first] = await volume.readPages(volume.vdl, [page]);
+  const body = Buffer.from(first!.data);
+  body.writeUint32BE(NEWEST_SQLITE, 84);
+  await volume.whenDurable(volume.submit({ changes: [{ kind: 'image', page, body }] }).cpl);
+  using db = await open(newest, volume);
+  expect(db.rows(BY_NUMBER)).toEqual([[1n]]);
+  db.ok('DELETE FROM t WHERE id = 1');
+  expect(db.rows('PRAGMA integrity_check')).toEqual([['ok']]);
+  expect(await stampOfVolume(volume)).toBe(NEWEST_SQLITE);
+});
+
 describe('before the conversion', () => {
   it('uses no computed index, not even for a shortcut, and shows each as it is defined', async () => {
     const volume = await writtenBy(
