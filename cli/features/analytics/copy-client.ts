@@ -258,7 +258,7 @@ function requireHarmless(type: StatementType, sql: string, path: string): void {
       'UNSUPPORTED',
       'ATTACH and DETACH are not supported, because the copy is read-only',
     );
-  if (type !== COPY) return;
+  if (type !== COPY || !existsSync(path)) return;
   // DuckDB takes a file's name in either kind of quotes, and no COPY has a use for the copy's own file.
   const target = tokensOf(sql).find(
     ({ text }) => existsSync(text) && realpathSync(text) === realpathSync(path),

@@ -99,8 +99,8 @@ export class StatementPreparer {
   readonly #env: PreparerEnvironment;
   readonly #handle: OwningHandle;
   readonly #parts: SharedParts;
-  /** The engine's result for the PRAGMA that was prepared most recently. */
-  #pragmaResult: PragmaResult | null = null;
+  /** The engine's result for the statement's own PRAGMA. Undefined until SQLite has asked for it. */
+  #pragmaResult: PragmaResult | null | undefined;
 
   constructor(env: PreparerEnvironment, handle: OwningHandle, parts: SharedParts) {
     this.#env = env;
@@ -198,11 +198,17 @@ export class StatementPreparer {
     // Applications send this on close. It may run ANALYZE, which requires the schema role.
     if (name === 'optimize' && this.#handle.role !== 'schema')
       return { kind: 'value', column: '', value: null };
-    if (name === 'writable_schema') this.#pragmaResult = this.#parts.dialect.dumpedTables.pragma(argument);
-    else if (name === 'strict_names')
-      this.#pragmaResult = { kind: 'value', column: name, value: Number(this.#handle.file.hasStrictNames) };
-    else this.#pragmaResult = evaluatePragma(name, argument, this.#handle.settings);
-    return this.#pragmaResult;
+    const result = this.#emulate(name, argument);
+    // A virtual table that the statement connects prepares PRAGMAs of its own, after the statement's.
+    if (this.#pragmaResult === undefined) this.#pragmaResult = result;
+    return result;
+  }
+
+  #emulate(name: string, argument: string | null): PragmaResult | null {
+    if (name === 'writable_schema') return this.#parts.dialect.dumpedTables.pragma(argument);
+    if (name === 'strict_names')
+      return { kind: 'value', column: name, value: Number(this.#handle.file.hasStrictNames) };
+    return evaluatePragma(name, argument, this.#handle.settings);
   }
 
   /** Prepares the first statement at `at`, a NUL-terminated string of `length` bytes. */
@@ -228,7 +234,7 @@ export class StatementPreparer {
 
   #compile(at: Pointer, length: number, sql: string | null): Prepared {
     this.#parts.reasons.clear();
-    this.#pragmaResult = null;
+    this.#pragmaResult = undefined;
     this.#parts.authorizer.showsStatements = false;
     const { lib, limits } = this.#env;
     // Include the NUL. Otherwise SQLite copies the rest of a script for each statement, and applies its
@@ -287,7 +293,7 @@ export class StatementPreparer {
 
   /** Prepares the engine's answer to the PRAGMA just prepared, or returns null if SQLite handles it. */
   #prepareResult(sql: string): PreparedStatement | null {
-    const response: PragmaResult | null = isPragmaQuery(sql, 'data_version')
+    const response: PragmaResult | null | undefined = isPragmaQuery(sql, 'data_version')
       ? { kind: 'value', column: 'data_version', value: this.#handle.dataVersion() }
       : this.#pragmaResult;
     if (response?.kind !== 'value') return null;

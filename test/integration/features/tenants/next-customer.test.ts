@@ -75,14 +75,21 @@ it('blocks an empty target before it gets the rows of a blocked customer, and no
   const target = await emptyTarget('unpaid');
   const tenant = { ...tenantOf({ volume: 'customer' as VolumeId }), blockReads: true };
   const restored = { foreignKeys: false, profile: { tenant, origin: {} } };
-  const broken = { ...source, read: () => Promise.reject(new TidemarkError('IO_ERROR', 'broken')) };
+  // The header is read alone, before anything changes.
+  const whenRowsAreRead = (act: () => Promise<void>): ImportSource => ({
+    ...source,
+    read: async (first, count) => {
+      if (first + count > 2) await act();
+      return source.read(first, count);
+    },
+  });
+  const broken = whenRowsAreRead(() => Promise.reject(new TidemarkError('IO_ERROR', 'broken')));
   await expect(installRestored(node, target, restored, broken, () => {})).rejects.toThrow('broken');
   expect((await node.directory.lookup('unpaid'))?.tenant).toBeUndefined();
-  const read: ImportSource['read'] = async (first, count) => {
-    await expect(node.blocks.require('unpaid', 'read')).rejects.toMatchObject({ code: 'VOLUME_BLOCKED' });
-    return source.read(first, count);
-  };
-  expect(await installRestored(node, target, restored, { ...source, read }, () => {})).toEqual([]);
+  const watched = whenRowsAreRead(() =>
+    expect(node.blocks.require('unpaid', 'read')).rejects.toMatchObject({ code: 'VOLUME_BLOCKED' }),
+  );
+  expect(await installRestored(node, target, restored, watched, () => {})).toEqual([]);
   expect((await node.directory.lookup('unpaid'))?.tenant).toMatchObject(tenant);
 });
 

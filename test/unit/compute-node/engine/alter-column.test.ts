@@ -292,6 +292,12 @@ describe('ALTER COLUMN over existing rows', () => {
     },
   );
 
+  it('turns infinity into the text that SQLite reads as that number', async () => {
+    const { h, c } = await withTable('CREATE TABLE t (a REAL)', 'INSERT INTO t VALUES (1e999)');
+    h.ok(c, 'ALTER TABLE t ALTER COLUMN a TO a TEXT');
+    expect(h.rows(c, 'SELECT a, CAST(a AS REAL) FROM t')).toEqual([['Inf', Number.POSITIVE_INFINITY]]);
+  });
+
   it.each([
     ['TEXT', "'007'", 'INTEGER', 7n],
     ['TEXT', "'1.10'", 'REAL', 1.1],
@@ -302,7 +308,6 @@ describe('ALTER COLUMN over existing rows', () => {
     ['', "'12345678901234567890123'", 'INT', 1.2345678901234568e22],
     ['TEXT', "'9007199254740993'", 'REAL', 9007199254740992],
     ['INT', '9007199254740993', 'REAL', 9007199254740992],
-    ['REAL', '1e999', 'TEXT', 'Inf'],
   ])('refuses to change the %s value %s for %s, with advice that works', async (from, written, to, value) => {
     const { h, c } = await withTable(
       `CREATE TABLE t (a ${from})`,

@@ -12,7 +12,7 @@ it('reports the error of a statement that begins with much white space', async (
   expect(h.errorOf(h.connect(), sql)?.message).toBe('no such table: missing');
 });
 
-it('has enough stack for a long chain of generated columns', async () => {
+it('has enough stack for the longest chain of generated columns that SQLite allows', async () => {
   const engine = await openEngine({
     volume: new MemoryVolume(),
     workerUrl: engineWorkerUrl,
@@ -20,17 +20,17 @@ it('has enough stack for a long chain of generated columns', async () => {
   });
   try {
     const connection = await engine.connect({ readonly: false });
-    const columns = Array.from({ length: 1_900 }, (_, i) => `c${i + 1} AS (c${i} + 1)`);
+    const columns = Array.from({ length: 1_000 }, (_, i) => `c${i + 1} AS (c${i} + 1)`);
     const statements = [
       `CREATE TABLE t (c0, ${columns.join(', ')})`,
       'INSERT INTO t VALUES (1)',
-      'SELECT c1900 FROM t',
+      'SELECT c1000 FROM t',
     ];
     const results = await runQueries(
       connection,
       statements.map((sql) => ({ sql, args: [] })),
     );
-    expect(results.at(-1)).toEqual([[1_901n]]);
+    expect(results.at(-1)).toEqual([[1_001n]]);
   } finally {
     await engine.close();
   }

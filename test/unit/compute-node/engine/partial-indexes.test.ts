@@ -1,8 +1,8 @@
 /** An OR over partial indexes gives the rows of a table without indexes (planner-fix.ts). */
+import initPreviousSqlite from 'sqlite-wasm-3.54';
 import { expect, it } from 'vitest';
 import type { SqlValue } from '../../../../compute-node/engine/api.ts';
 import { CoreHarness } from '../../../support/engine/core-harness.ts';
-import { openPlainSqlite } from '../../../support/sqlite/plain-sqlite.ts';
 
 const tableOf = (options: string): string => `
   CREATE TABLE task (id INTEGER PRIMARY KEY, state INTEGER, owner TEXT, title TEXT) ${options};
@@ -34,10 +34,10 @@ const ARGUMENTS = [
   [0n, 0n],
 ] as const;
 
-it('is still needed for the packaged SQLite', async () => {
+it('is still needed for the previous SQLite', async () => {
   const query = "SELECT id FROM task WHERE owner = 'b' AND state = 1 AND state >= 0 OR id = 2";
-  const packaged = await openPlainSqlite();
-  expect(() => packaged.execute(tableOf('') + INDEXES + query)).toThrow('internal query planner error');
+  const packaged = new (await initPreviousSqlite()).oo1.DB(':memory:');
+  expect(() => packaged.exec(tableOf('') + INDEXES + query)).toThrow('internal query planner error');
 });
 
 it.each([

@@ -135,3 +135,10 @@ it.each(['PRAGMA ', 'PRAGMA "Temp".'])(
     }
   },
 );
+
+it('gives a PRAGMA its own result when it connects a virtual table, which has PRAGMAs too', async () => {
+  const h = await CoreHarness.create();
+  h.ok(h.connect(), 'CREATE VIRTUAL TABLE f USING fts5(a)');
+  expect(h.rows(h.connect(), 'PRAGMA integrity_check')).toEqual([['ok']]);
+  expect(h.rows(h.connect(), 'PRAGMA table_info(f)').map(([, name]) => name)).toEqual(['a']);
+});

@@ -6,7 +6,7 @@ import { CoreHarness } from '../../../support/engine/core-harness.ts';
 import { dumpOf } from '../../../support/engine/dump-of.ts';
 import { connectedToFile } from '../../../support/engine/imported-file.ts';
 import { mask } from '../../../support/engine/masked-file.ts';
-import { UNSTAMPED_SQLITE } from '../../../../compute-node/engine/database-file/sqlite-stamp.ts';
+import { NEWEST_SQLITE } from '../../../../compute-node/engine/wasm/sqlite-builds.ts';
 
 const USERS = 'CREATE TABLE users (id INTEGER PRIMARY KEY, name); INSERT INTO users VALUES (1, 2), (3, 4)';
 const STORED = `CREATE TABLE log (what); CREATE VIEW named AS SELECT id, "text" AS kind FROM users;
@@ -32,7 +32,7 @@ async function importedWith(script: string) {
   const { h, a: c } = await connectedToFile(bytes, {
     pages: bytes.length / 4_096,
     patches: { byOffset: new Map() },
-    sqlite: UNSTAMPED_SQLITE,
+    sqlite: NEWEST_SQLITE,
   });
   return { h, c, count: () => h.rows(h.connect(), 'SELECT count(*) FROM users')[0]?.[0] };
 }

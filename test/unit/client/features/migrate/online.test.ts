@@ -234,7 +234,10 @@ it.each<[sql: string, reason: string, base?: string, writes?: string]>([
     'DELETE FROM bag WHERE rowid = 1',
   ],
   ['CREATE TABLE n AS SELECT (first_value(price) OVER ()) AS x FROM user', 'aggregates rows'],
-  ['ALTER TABLE post ADD fee TEXT DEFAULT 1.50', "'1.50' in old rows, but '1.5' in new ones"],
+  [
+    'ALTER TABLE post ADD fee TEXT DEFAULT 99999999999999999999',
+    "'9{20}' in old rows, but '1.0e.20' in new ones",
+  ],
   ['ALTER TABLE setting ADD n DEFAULT (1 + 1)', 'only to an empty table'],
   ['ALTER TABLE setting ADD n AS (value) STORED', 'only to an empty table'],
   ['ALTER TABLE setting ADD n NOT NULL; ALTER TABLE setting DROP n', 'only to an empty table'],
