@@ -20,6 +20,11 @@ const COPIED = { INVITATION, PIN: /sha256:\w+/, TOKEN: /^eyJ\S+/ };
 
 const missing = (await Networks.missing()) ?? (hasS3Server ? null : 'there is no S3 server');
 
+const READ = `
+  import { createClient } from '@libsql/client';
+  const db = createClient({ url: 'http://127.0.0.1:8080/main/', authToken: process.env.DATABASE_TOKEN });
+  await db.execute('SELECT count(*) FROM visit');`;
+
 it('has at most 1,200 words, and the commands of the README', () => {
   expect(PAGE.trim().split(/\s+/).length).toBeLessThanOrEqual(1_200);
   const commands = read('README.md').match(/^sudo tidemark .*?(?= {2,}#|$)/gm) ?? [];
@@ -38,10 +43,16 @@ it('leads from three empty machines to a replacement and a restart', { timeout: 
   const copied: Record<string, string> = {};
   const filled = (text: string): string =>
     text.replace(/\b(?:INVITATION|PIN|TOKEN)\b/g, (word) => copied[word] ?? word);
+  // As the page says, a write fails until the proxy has noticed. A read is repeated instead, so its answer shows that moment.
+  const switchOff = async (host: string): Promise<void> => {
+    await hosts.switchOff(host);
+    writeFileSync(join(hosts.folder, APPLICATION, 'read.mjs'), READ);
+    await hosts.run(APPLICATION, filled('DATABASE_TOKEN=TOKEN node read.mjs'));
+  };
   const commands: string[] = [];
   for (const [, introduction = '', language, text = ''] of PAGE.matchAll(BLOCK)) {
     const [, off] = /Switch off the machine ([\d.]+\d)/.exec(introduction) ?? [];
-    if (off !== undefined) await hosts.switchOff(off);
+    if (off !== undefined) await switchOff(off);
     const [, host = APPLICATION] = /on ([\d.]+):$/i.exec(introduction) ?? [];
     if (language === 'js')
       writeFileSync(join(hosts.folder, APPLICATION, /`(\S+)`:$/.exec(introduction)![1]!), text);
@@ -65,7 +76,7 @@ it('leads from three empty machines to a replacement and a restart', { timeout: 
   expect(commands).toEqual(PAGE.match(/^\$ .*/gm));
 
   // The proxy has learned of the replacement, without which a second failure would end the application.
-  await hosts.switchOff('10.0.2.1');
+  await switchOff('10.0.2.1');
   expect(await hosts.run(APPLICATION, filled('DATABASE_TOKEN=TOKEN node visit.mjs'))).toBe(
     '[ { visits: 3 } ]',
   );

@@ -333,7 +333,8 @@ describe('npm run bench', () => {
 
   it('lists every suite if none is named', async () => {
     const { code, output } = await bench();
-    const files = readdirSync(join(import.meta.dirname, '../../bench/suites'));
+    const ofFeatures = BENCH_FEATURES.flatMap(({ suites }) => suites.map(({ name }) => `${name}.ts`));
+    const files = [...readdirSync(join(import.meta.dirname, '../../bench/suites')), ...ofFeatures];
     const listed = output.split('Suites:')[1]?.match(/(?<=^ {2})[\w-]+/gm) ?? [];
     expect(listed.map((name) => `${name}.ts`).sort()).toEqual(files.sort());
     expect(code).toBe(0);

@@ -15,6 +15,8 @@ import type { SegmentStatus } from '../../src/messages/status.ts';
 import { MAIN, RealCluster, STORAGE_NODES, type StorageNodeName } from '../support/processes/real-cluster.ts';
 import { storageStatus } from '../support/processes/storage-status.ts';
 import { eventually } from '../support/until.ts';
+import { putStamp } from '../../compute-node/engine/database-file/sqlite-stamp.ts';
+import { NEWEST_SQLITE } from '../../compute-node/engine/wasm/sqlite-builds.ts';
 import { asExported } from '../support/sqlite/as-exported.ts';
 
 /** With this size the file spans several protection groups, and the last is nearly empty. */
@@ -110,7 +112,9 @@ describe('a database file that becomes a new volume', () => {
     await tidemark('backtrack', 'shop', '--to', 'lsn:1');
     const exported = join(real.directory, 'exported.sqlite');
     await tidemark('export', 'shop', exported);
-    expect(Buffer.compare(readFileSync(exported), await asExported(readFileSync(file)))).toBe(0);
+    const imported = readFileSync(file);
+    putStamp(imported, NEWEST_SQLITE);
+    expect(Buffer.compare(readFileSync(exported), await asExported(imported))).toBe(0);
   });
 
   it('leaves nothing behind when the importing command is interrupted', async () => {
