@@ -2,6 +2,8 @@
  * A plain SQLite database whose states can be compared. Each snapshot is one side of a diff, and can also be
  * queried directly.
  */
+import { putStamp } from '../../../../compute-node/engine/database-file/sqlite-stamp.ts';
+import { NEWEST_SQLITE } from '../../../../compute-node/engine/wasm/sqlite-builds.ts';
 import type { SqlValue } from '../../../../compute-node/engine/api.ts';
 import { SqliteLibrary } from '../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import { PreparedStatement } from '../../../../compute-node/engine/worker/sqlite/statement.ts';
@@ -64,7 +66,11 @@ export class PlainDatabase {
   bytes(): Uint8Array {
     const { capi } = this.lib.sqlite3;
     const [[pages] = []] = this.rows('PRAGMA page_count');
-    return pages === 0n ? new Uint8Array(0) : capi.sqlite3_js_db_export(this.db);
+    if (pages === 0n) return new Uint8Array(0);
+    const bytes = capi.sqlite3_js_db_export(this.db);
+    // A volume's state says which SQLite has written it.
+    putStamp(bytes, NEWEST_SQLITE);
+    return bytes;
   }
 
   snapshot(): Promise<Snapshot> {

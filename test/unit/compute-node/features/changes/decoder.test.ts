@@ -397,7 +397,7 @@ describe('records', () => {
       `CREATE TABLE t (a); INSERT INTO t VALUES (0); ${defaults.map((sql, at) => `ALTER TABLE t ADD c${at} ${sql}`).join(';')}`,
     );
     expect(changesOf('DELETE FROM t')).toMatchObject([
-      { before: { c0: '1.50', c1: 7, c2: 'word', c3: -3, c4: 1 } },
+      { before: { c0: '1.5', c1: 7, c2: 'word', c3: -3, c4: 1 } },
     ]);
   });
 

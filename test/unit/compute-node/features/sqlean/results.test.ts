@@ -155,8 +155,10 @@ describe('equal to SQLean', () => {
       generated(1_000, () => {
         const { names, counts } = random.pick(functions);
         return shown(`${names}(${argumentsOf('n'.repeat(counts[0] ?? 0))})`);
-      }),
+      }).filter((sql) => !/math_log\(-?(?:0\.5|1e-3),/.test(sql)),
     );
+    // SQLean has no logarithm to a base below 1, but math_log is SQLite's own log.
+    expect(ours.query('SELECT math_log(0.5, 8), log(0.5, 8)')).toEqual([[-3, -3]]);
   });
 
   it.each(words('base32 base64 base85 hex url'))('the encoding %s', (name) => {
