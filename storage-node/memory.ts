@@ -2,7 +2,9 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { collectGarbage } from '../src/adapters/garbage.ts';
 import { expectLiveData, governHeapGrowth } from '../src/adapters/heap-growth.ts';
+import { everyInBackground } from '../src/adapters/timers.ts';
 import { MIB } from '../src/base/limits.ts';
+import type { Timer } from '../src/env/env.ts';
 import { DEFAULT_EXTENT_LIMITS } from './adapters/extents/parts.ts';
 import { LEVEL_DEFAULTS } from './adapters/level-store.ts';
 import { type CoreLimits, DEFAULT_CORE_LIMITS, ITEM_BYTES } from './core/api/limits.ts';
@@ -20,6 +22,7 @@ export interface StorageMemoryPlan {
     | 'maxItems'
     | 'queuedBytes'
     | 'delayedBytes'
+    | 'roundGrowth'
   >;
   /** True if the log store can have its large write buffers (store-files.ts). */
   readonly hasLargeBuffers: boolean;
@@ -56,7 +59,7 @@ const SHORT_SHARE = 2 / 3;
 const DEAD_BUFFERS_SHARE = 1 / 20;
 const BUFFER_CHECK_MS = 500;
 
-let bufferWatch: NodeJS.Timeout | undefined;
+let bufferWatch: Timer | undefined;
 
 /** Returns the smallest memory in which a process with this many storage nodes works. */
 export function minStorageMemoryBytes(nodes: number): number {
@@ -94,6 +97,7 @@ export function planStorageMemory(
       ...own,
       maxItems: Math.min(DEFAULT_CORE_LIMITS.maxItems, Math.floor(itemsBytes / ITEM_BYTES)),
       nodeHeldBytes: Math.floor(nodeBytes * HELD_SHARE),
+      roundGrowth: Math.min(nodeBytes, FULL_NODE_BYTES) / MIN_NODE_BYTES,
       sharedBytes: Math.floor(nodeBytes - buffersBytes - cachesBytes - own.queuedBytes - own.delayedBytes),
     },
     hasLargeBuffers,
@@ -127,8 +131,8 @@ export function keepHeapSmall(): void {
  */
 export function watchBuffers(memoryBytes: number, collect: () => Promise<void> = collectGarbage): void {
   let lowestBytes = Number.POSITIVE_INFINITY;
-  clearInterval(bufferWatch);
-  bufferWatch = setInterval(() => {
+  bufferWatch?.cancel();
+  bufferWatch = everyInBackground(BUFFER_CHECK_MS, () => {
     const bytes = getHeapStatistics().external_memory;
     lowestBytes = Math.min(lowestBytes, bytes);
     if (bytes - lowestBytes < DEAD_BUFFERS_SHARE * memoryBytes) return;
@@ -136,5 +140,5 @@ export function watchBuffers(memoryBytes: number, collect: () => Promise<void> =
     // The next check starts from what is left, so live buffers cause only one collection.
     lowestBytes = Number.POSITIVE_INFINITY;
     void collect();
-  }, BUFFER_CHECK_MS).unref();
+  });
 }

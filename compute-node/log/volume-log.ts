@@ -96,7 +96,7 @@ export interface VolumeLog {
    * client must be informed that the outcome is unknown.
    *
    * `allowsDelay` means that the wait blocks only the caller, so the records may wait for a group commit
-   * (write/pacing/group-commit-delay.ts).
+   * (cluster/group-commit.ts).
    */
   whenDurable(lsn: Lsn, allowsDelay?: boolean): Promise<void>;
 

@@ -41,6 +41,8 @@ export function governHeapGrowth(wantedPercent: number): void {
   growBy(usualPercent());
   // A minimum for the young generation is meant for the main thread. Every later thread would get it too.
   setFlagsFromString('--min-semi-space-size=0');
+  // V8 shrinks the heap of a process that has become idle. Its second pass would free only about a megabyte.
+  setFlagsFromString('--memory-reducer-gc-count=1');
   const backToUsual = setTimeout(() => growBy(usualPercent()), HEADROOM_LASTS_MS).unref();
   let lastMs = Number.NEGATIVE_INFINITY;
   new PerformanceObserver((list) => {

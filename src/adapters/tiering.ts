@@ -20,10 +20,15 @@ export const COMPUTE_TIERING: Tiering = {
   turbofanCalls: 1_500,
 };
 
-/** Each commit calls the same code once for each node of the process. */
-export function storageTiering(nodes: number): Tiering {
-  return { maglevAfterWork: 5, turbofanAfterWork: 5, turbofanCalls: Math.min(3_000, 1_100 * nodes) };
-}
+/**
+ * The code that runs once for each append finds cold CPU caches, and gains little from TurboFan, which takes a second to compile it.
+ * Loops over records reach even this threshold soon, because it counts their iterations too.
+ */
+export const STORAGE_TIERING: Tiering = {
+  maglevAfterWork: 20,
+  turbofanAfterWork: 5,
+  turbofanCalls: 30_000,
+};
 
 interface LateFlag {
   readonly afterWork: number;

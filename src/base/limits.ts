@@ -32,7 +32,7 @@ export const MAX_REGISTER_BYTES = 900 * KIB;
 export const MAX_BOXCAR_BYTES = 768 * KIB;
 /** How long one granted promise supports a read lease, counted from the request's send time. */
 export const DEFAULT_LEASE_TERM_MS = 500;
-/** The heartbeat interval per pair of processes. It is a fifth of the lease term, so four may be lost. */
+/** The heartbeat interval per pair of processes, while a volume has something to report. */
 export const HEARTBEAT_INTERVAL_MS = 100;
 /** A lease is trusted for its term minus this fraction, to allow for clock drift. */
 export const CLOCK_RATE_ERROR = 0.05;

@@ -34,8 +34,8 @@ export interface Timers {
   /** Runs the callback once, after `delayMs`. */
   after(delayMs: number, run: () => void): Timer;
   /**
-   * Runs the callback every `intervalMs`, starting one interval from now. After a stall it runs once, not
-   * once per missed interval.
+   * Runs the callback every `intervalMs`, starting one interval from now. To share wake-ups, the first run may be
+   * half a second late, and the second early. After a stall it runs once, not once per missed interval.
    */
   every(intervalMs: number, run: () => void): Timer;
   /** Runs the callback once, after all pending I/O events have been handled. */

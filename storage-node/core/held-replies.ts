@@ -14,6 +14,10 @@ interface HeldReply {
 export class HeldReplies {
   #held: HeldReply[] = [];
 
+  get isEmpty(): boolean {
+    return this.#held.length === 0;
+  }
+
   add(reply: Reply, hold: Hold): void {
     this.#held.push({ reply, hold });
   }

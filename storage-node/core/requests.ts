@@ -71,12 +71,13 @@ export function serve(ctx: NodeContext, handlers: RequestHandlers, to: ReplyTo, 
     case 'readPages':
       onReadPages(ctx, { to, body: request.body });
       return;
-    case 'heartbeat':
-      onHeartbeat(ctx, unchecked, mayReportNames(ctx, registers) ? registers.names : null, {
-        to,
-        body: request.body,
-      });
+    case 'heartbeat': {
+      const { body } = request;
+      const names = mayReportNames(ctx, registers) ? registers.names : null;
+      const progress = body.relays === true ? exchange.onRelay(ctx, body.progress ?? []) : null;
+      onHeartbeat(ctx, unchecked, { names, progress }, { to, body });
       return;
+    }
     case 'registerPrepare':
       onRegisterPrepare(ctx, registers, { to, body: request.body });
       return;

@@ -34,6 +34,10 @@ export class FairIntake {
     this.#isCongested = isCongested;
   }
 
+  get isHolding(): boolean {
+    return this.#waiting.size > 0;
+  }
+
   /** Calls `deliver` now, or later if the volume must wait. */
   offer(volume: VolumeId, sizeBytes: number, deliver: () => void): void {
     const queue = this.#waiting.get(volume);

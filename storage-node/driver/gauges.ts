@@ -10,6 +10,7 @@
  * Writers are notified of a shortage earlier, above both thresholds, so that transactions in progress still
  * fit and every commit gets an outcome.
  */
+import { unlessRunning } from '../../src/adapters/coalesced.ts';
 import type { FreeSpace, ReadFreeSpace } from '../../src/adapters/free-space.ts';
 import type { Timer, Timers } from '../../src/env/env.ts';
 import { MIB } from '../../src/base/limits.ts';
@@ -76,14 +77,11 @@ export class Gauges {
 
   async start(): Promise<void> {
     await this.refresh();
-    let isSampling = false;
-    this.#timer = this.#options.timers.every(INTERVAL_MS, async () => {
-      // On a hung disk, each further sample would occupy another thread of the pool.
-      if (isSampling) return;
-      isSampling = true;
-      await this.refresh();
-      isSampling = false;
-    });
+    // On a hung disk, each further sample would occupy another thread of the pool.
+    this.#timer = this.#options.timers.every(
+      INTERVAL_MS,
+      unlessRunning(() => this.refresh()),
+    );
   }
 
   stop(): void {

@@ -2,26 +2,23 @@
  * The single writer in front of the store. It writes batches in order, one at a time, and combines queued
  * ones.
  *
- * A write that nothing waits for is delayed briefly. The journal already makes it durable, and each batch
- * wakes a thread that would compete for CPU with the journal's just before an acknowledgement. A crash during
- * the delay leaves no more to replay than a crash just before it.
+ * A write that nothing waits for stays queued until a batch is worth its cost, or the driver calls `writeQueued`. The journal
+ * already makes it durable, and each batch wakes a thread that would compete for CPU with the journal's just before an
+ * acknowledgement. A crash meanwhile leaves no more to replay than a crash just before the write.
  *
  * Invariants
  * 1. The store sees all operations in the order of `put`, whether they come from persists or background work.
  * 2. A `whenWritten` callback runs after everything queued before it is in the store, so a query issued from
  *    it sees all that the core has written.
- * 3. Nothing stays queued longer than PAUSE_MS plus one write and the work that `whileIdle` runs.
+ * 3. Less than URGENT_BYTES wait without a caller.
  * 4. After a failure, nothing more is written and no callback runs.
  */
-import type { Timer, Timers } from '../../src/env/env.ts';
 import { KIB, MIB } from '../../src/base/limits.ts';
 import type { StoreOp } from '../core/api/rows.ts';
 
 /** The size limit of one store batch. Larger ones would delay the writes behind them. */
 const MAX_BATCH_BYTES = 1 * MIB;
-/** This delay lets many appends share a batch, and a crash leaves only those to replay. */
-const PAUSE_MS = 100;
-/** A queue of this size is written without the delay. */
+/** A queue of this size is written at once. */
 const URGENT_BYTES = 256 * KIB;
 
 export interface WrittenStore {
@@ -38,7 +35,6 @@ interface Waiting {
 
 export class StoreWriter {
   readonly #store: WrittenStore;
-  readonly #timers: Timers;
   readonly #onFatal: (error: Error) => void;
   #queue: Waiting[] = [];
   #queuedBytes = 0;
@@ -47,12 +43,10 @@ export class StoreWriter {
   #isHeld = false;
   /** True if a caller waits for the queue or the queue is long. It is then drained without delay. */
   #isUrgent = false;
-  #timer: Timer | null = null;
   #hasFailed = false;
 
-  constructor(store: WrittenStore, timers: Timers, onFatal: (error: Error) => void) {
+  constructor(store: WrittenStore, onFatal: (error: Error) => void) {
     this.#store = store;
-    this.#timers = timers;
     this.#onFatal = onFatal;
   }
 
@@ -75,6 +69,12 @@ export class StoreWriter {
     if (this.#hasFailed) return;
     if (this.#queue.length === 0 && !this.#isWriting) callback();
     else this.put([], callback);
+  }
+
+  /** Starts to write what is queued, although nothing waits for it. */
+  writeQueued(): void {
+    this.#isUrgent ||= this.#queue.length > 0;
+    this.#schedule();
   }
 
   /** The promise form of `whenWritten`. It never resolves after a failure. */
@@ -105,17 +105,10 @@ export class StoreWriter {
 
   #schedule(): void {
     if (this.#isHeld || this.#isWriting || this.#queue.length === 0 || this.#hasFailed) return;
-    if (!this.#isUrgent) {
-      this.#timer ??= this.#timers.after(PAUSE_MS, () => void this.#writeQueued());
-      return;
-    }
-    void this.#writeQueued();
+    if (this.#isUrgent) void this.#drain();
   }
 
-  async #writeQueued(): Promise<void> {
-    this.#timer?.cancel();
-    this.#timer = null;
-    if (this.#isWriting || this.#isHeld) return;
+  async #drain(): Promise<void> {
     this.#isWriting = true;
     try {
       do {

@@ -20,6 +20,15 @@ export class ManualTimers implements IdleTimers {
     return { cancel: () => this.#alarms.delete(alarm) };
   }
 
+  every(intervalMs: number, run: () => void): { cancel: () => void } {
+    const repeat = (): void => {
+      timer = this.after(intervalMs, repeat);
+      run();
+    };
+    let timer = this.after(intervalMs, repeat);
+    return { cancel: () => timer.cancel() };
+  }
+
   /** Advances time, then lets the callbacks that became due run. */
   async pass(ms: number): Promise<void> {
     this.#nowMs += ms;

@@ -6,10 +6,12 @@
  * 1. A file belongs to a volume's id. A clone, or a volume that takes over a name, never inherits one.
  * 2. No failure here reaches a client. The node logs it, and works without the file.
  */
+import { unlessRunning } from '../../../src/adapters/coalesced.ts';
+import type { Timer } from '../../../src/env/env.ts';
 import { fileError, isFileError } from '../../../src/adapters/file-errors.ts';
 import { freeSpaceOf, type ReadFreeSpace } from '../../../src/adapters/free-space.ts';
 import type { Logger } from '../../../src/adapters/logger.ts';
-import { nodeTimers } from '../../../src/adapters/timers.ts';
+import { everyInBackground, nodeTimers } from '../../../src/adapters/timers.ts';
 import { within } from '../../../src/adapters/within.ts';
 import { formatBytes } from '../../../src/base/format-bytes.ts';
 import { MIB, PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
@@ -107,7 +109,7 @@ export class CacheFiles {
   readonly #kept = new Map<VolumeId, KeptFile>();
   readonly #removals = new Set<Promise<void>>();
   #limits: DiskLimits = { growTo: 0, keepAtMost: 0 };
-  #timer: NodeJS.Timeout | undefined;
+  #timer: Timer | undefined;
   #isClosed = false;
   #errors = 0;
   #hasWarned = false;
@@ -222,7 +224,7 @@ export class CacheFiles {
   /** Call it once the engines have ended. It waits a bounded time for their files to be kept. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    clearTimeout(this.#timer);
+    this.#timer?.cancel();
     for (const { file, heir } of this.#open) file.hurry(heir !== null);
     await within(nodeTimers, CLOSE_TIMEOUT_MS, this.#finish(), undefined);
   }
@@ -252,19 +254,17 @@ export class CacheFiles {
         },
       );
     }
-    this.#schedule(0);
+    let interval = 0;
+    const upkeep = unlessRunning(() => this.#upkeep(interval++));
+    if (!this.#isClosed) this.#timer = everyInBackground(INTERVAL_MS, upkeep);
   }
 
-  #schedule(interval: number): void {
-    const run = async (): Promise<void> => {
-      if (interval % KEY_CHECK_INTERVALS === 0) void this.checkKeys();
-      if (interval % TOUCH_INTERVALS === 0)
-        for (const { file } of this.#open) void touch(file.index.buffers.path);
-      await this.maintain(interval % TOUCH_INTERVALS === 0);
-      if (interval % TIDY_INTERVALS === 0) await this.#directory.tidy().catch(() => undefined);
-      this.#schedule(interval + 1);
-    };
-    if (!this.#isClosed) this.#timer = setTimeout(run, INTERVAL_MS).unref();
+  async #upkeep(interval: number): Promise<void> {
+    if (interval % KEY_CHECK_INTERVALS === 0) void this.checkKeys();
+    if (interval % TOUCH_INTERVALS === 0)
+      for (const { file } of this.#open) void touch(file.index.buffers.path);
+    await this.maintain(interval % TOUCH_INTERVALS === 0);
+    if (interval % TIDY_INTERVALS === 0) await this.#directory.tidy().catch(() => undefined);
   }
 
   async #measure(): Promise<void> {

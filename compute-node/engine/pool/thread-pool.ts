@@ -2,6 +2,7 @@
  * The SQL threads that all volumes of a compute node share. It starts threads as they are needed, and ends those that
  * no longer are. Reader threads are a set of their own, because their priority cannot be raised again.
  */
+import { everyInBackground } from '../../../src/adapters/timers.ts';
 import { Shares } from '../../../src/base/fair-shares.ts';
 import { brokenError } from '../outcome.ts';
 import { processMemoryBudget } from '../wasm/memory-budget.ts';
@@ -51,7 +52,7 @@ export class ThreadPool implements WriterThreads {
   readonly #workers: EngineWorkers;
   readonly #onScarce: (status: PoolStatus) => void;
   readonly #threads: Record<ThreadRole, readonly SqlThread[]> = { writer: [], reader: [] };
-  readonly #timer = setInterval(() => this.tick(performance.now()), TICK_MS).unref();
+  readonly #timer = everyInBackground(TICK_MS, () => this.tick(performance.now()));
   #warnedAtMs = Number.NEGATIVE_INFINITY;
   #isClosed = false;
 
@@ -175,7 +176,7 @@ export class ThreadPool implements WriterThreads {
   /** Resolves when all threads have exited. */
   close(): Promise<void> {
     this.#isClosed = true;
-    clearInterval(this.#timer);
+    this.#timer.cancel();
     return this.#workers.close();
   }
 

@@ -3,6 +3,7 @@
  * takes over the others (rules.ts). It then reads the record every few seconds, because another node's start may
  * change it.
  */
+import { unlessRunning } from '../../../src/adapters/coalesced.ts';
 import { isDeepStrictEqual } from 'node:util';
 import { within } from '../../../src/adapters/within.ts';
 import { deadlinesOf } from '../../../src/base/deadlines.ts';
@@ -49,7 +50,6 @@ export class ClusterProtections {
   #problem: string | null;
   #reviews = 0;
   #timer: Timer | null = null;
-  #isClosed = false;
   readonly #notes: ProtectionNotes;
 
   /** Rejects with BAD_REQUEST, WRONG_KEY or IO_ERROR if the node lacks a protection, and with NO_QUORUM. */
@@ -97,7 +97,7 @@ export class ClusterProtections {
         nextStep: 'Remove --override-protection now, or it applies to every start.',
       });
     }
-    this.#reviewIn(0);
+    this.#timer = options.timers.after(0, () => this.#beginReviews());
   }
 
   /** The newest value that this node has read. */
@@ -117,7 +117,6 @@ export class ClusterProtections {
 
   /** Call it after the last upload. */
   async close(): Promise<void> {
-    this.#isClosed = true;
     this.#timer?.cancel();
     const { timers } = this.#options;
     await within(timers, LAST_NOTE_MS * deadlinesOf(timers).factor, this.#notes.noteLastUse(), undefined);
@@ -127,11 +126,10 @@ export class ClusterProtections {
     return this.#unreplaced === null;
   }
 
-  #reviewIn(delayMs: number): void {
-    if (this.#isClosed) return;
-    this.#timer = this.#options.timers.after(delayMs, () => {
-      void this.#inBackground(this.#review()).then(() => this.#reviewIn(REVIEW_MS));
-    });
+  #beginReviews(): void {
+    const review = unlessRunning(() => this.#inBackground(this.#review()));
+    this.#timer = this.#options.timers.every(REVIEW_MS, review);
+    review();
   }
 
   async #review(): Promise<void> {

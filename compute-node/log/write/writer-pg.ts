@@ -1,7 +1,7 @@
 /**
  * The writer's state for one protection group: the queued records, the sent boxcars, and the lanes to its six
- * segments (and to newcomers during a membership change). Batching happens here. A boxcar is sent only while
- * few others await a quorum (send-window.ts), and records that arrive meanwhile form the next one.
+ * segments (and to newcomers during a membership change). Batching happens here. The records that have
+ * waited together form the next boxcar.
  *
  * Invariants
  * 1. Boxcars are sent in record order. Each is one contiguous part of the PG's backlink chain, encoded once.
@@ -13,11 +13,10 @@ import type { Lsn, NodeId, PgIndex } from '../../../src/log/lsn.ts';
 import type { RedoRecord } from '../../../src/log/record.ts';
 import type { QuorumSet } from '../../../src/quorum/quorum-set.ts';
 import type { PgConfig } from '../../../src/register/values.ts';
-import { BoxcarBuffer } from './writer-buffer.ts';
+import { BoxcarBuffer, type ClosedBoxcar } from './writer-buffer.ts';
 import { Lane, type NodeLink } from './writer-lane.ts';
 import type { WriterEpoch } from './writer-epoch.ts';
 import type { WriterLimits } from './writer-types.ts';
-import { SendWindow } from '../../cluster/send-window.ts';
 
 /** The objects around a boxcar's bytes, which are most of the memory of a small one. */
 const BOXCAR_OVERHEAD_BYTES = 512;
@@ -30,7 +29,6 @@ export class PgStream {
   isCommitted: boolean;
   readonly buffer = new BoxcarBuffer();
   readonly #writerEpoch: WriterEpoch;
-  readonly #window: SendWindow;
   #config: PgConfig;
   #ways: readonly Lane[];
   #pending: RedoRecord[] = [];
@@ -39,17 +37,11 @@ export class PgStream {
   /** The ordinal of the oldest boxcar that has not reached a quorum. */
   #hardening = 0;
 
-  constructor(
-    writerEpoch: WriterEpoch,
-    config: PgConfig,
-    nodes: readonly NodeLink[],
-    start: { readonly isCommitted: boolean; readonly maxBoxcarsInFlight: number },
-  ) {
+  constructor(writerEpoch: WriterEpoch, config: PgConfig, nodes: readonly NodeLink[], isCommitted: boolean) {
     this.#writerEpoch = writerEpoch;
     this.#config = config;
     this.pg = config.pg;
-    this.isCommitted = start.isCommitted;
-    this.#window = new SendWindow(start.maxBoxcarsInFlight);
+    this.isCommitted = isCommitted;
     this.context = recordContext(writerEpoch.volume, config.pg, writerEpoch.epoch, writerEpoch.crc32);
     this.#ways = nodes.map((node) => this.#laneTo(node, 0));
   }
@@ -100,11 +92,6 @@ export class PgStream {
     return this.#pendingBytes >= maxBoxcarBytes;
   }
 
-  /** The recent queueing delay of boxcars. */
-  get delayMs(): number {
-    return this.#window.delayMs;
-  }
-
   /** The submitted bytes that are not on a quorum yet, whether pending or already in boxcars. */
   get hardeningBytes(): number {
     return this.#pendingBytes + this.buffer.bytesBetween(this.#hardening, this.buffer.end);
@@ -123,7 +110,7 @@ export class PgStream {
   }
 
   /**
-   * Packs pending records into as many boxcars as the window allows. Each carries the current durable point.
+   * Packs pending records into as many boxcars as may be in flight. Each carries the current durable point.
    * Returns true if it made a boxcar.
    */
   closeBoxcar(limits: WriterLimits, point: { vdl: Lsn; tail: Lsn }, nowMs: number): boolean {
@@ -142,19 +129,18 @@ export class PgStream {
   }
 
   /**
-   * Advances to a new PGCL, which frees room in the window. Returns the number of MTRs that end in the
-   * boxcars that have just reached a quorum.
+   * Advances to a new PGCL. Returns the number of MTRs that end in the boxcars that have just reached a quorum, and when
+   * the last of them was made, or null if there are none.
    */
-  onPgcl(pgcl: Lsn, nowMs: number): number {
+  onPgcl(pgcl: Lsn): { readonly commits: number; readonly closedAtMs: number } | null {
     let commits = 0;
-    while (this.#hardening < this.buffer.end) {
-      const { lastLsn, closedAtMs, commitCount } = this.buffer.at(this.#hardening);
-      if (lastLsn > pgcl) break;
+    let last: ClosedBoxcar | null = null;
+    while (this.#hardening < this.buffer.end && this.buffer.at(this.#hardening).lastLsn <= pgcl) {
+      last = this.buffer.at(this.#hardening);
+      commits += last.commitCount;
       this.#hardening += 1;
-      this.#window.note(nowMs - closedAtMs);
-      commits += commitCount;
     }
-    return commits;
+    return last && { commits, closedAtMs: last.closedAtMs };
   }
 
   /** Releases the boxcars that are no longer needed (invariant 2). */
@@ -176,10 +162,10 @@ export class PgStream {
     return quorum.isWriteQuorum((node) => ahead.some((other) => other.nodeId === node));
   }
 
-  /** Returns true if another boxcar may be sent. Full boxcars may exceed the window, up to a byte limit. */
+  /** Returns true if another boxcar may be sent. Full boxcars may exceed `maxBoxcarsInFlight`, up to a byte limit. */
   #mayStart(limits: WriterLimits): boolean {
     const inFlight = this.buffer.end - this.#hardening;
-    if (inFlight < this.#window.boxcars) return true;
+    if (inFlight < limits.maxBoxcarsInFlight) return true;
     if (!this.hasFullBoxcar(limits)) return false;
     return this.buffer.bytesBetween(this.#hardening, this.buffer.end) < limits.maxInFlightBytesPerNode;
   }

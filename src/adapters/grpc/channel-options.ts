@@ -5,7 +5,7 @@
  */
 import { type ChannelOptions, logVerbosity, setLogVerbosity } from '@grpc/grpc-js';
 import { MAX_MESSAGE_BYTES, MIB } from '../../base/limits.ts';
-import { DEFAULT_DEADLINES, type Deadlines } from '../../base/deadlines.ts';
+import type { Deadlines } from '../../base/deadlines.ts';
 
 /** grpc-js reports its problems as call errors. Its stderr output would only clutter the process's log. */
 setLogVerbosity(logVerbosity.NONE);
@@ -28,11 +28,15 @@ export const CONNECT_TIMEOUT_MS = 3_000;
 export const FLOW_CONTROL_WINDOW_BYTES = 4 * MIB;
 
 /**
- * Keepalives detect a peer that vanished without a FIN (cut cable, frozen machine), by default within five
- * seconds. Heartbeats notice sooner.
+ * Keepalives detect a peer that vanished without a FIN (cut cable, frozen machine). A client that waits for streams finds it within
+ * five seconds by default, and heartbeats notice sooner.
  */
-export function keepaliveOptions({ factor }: Deadlines): ChannelOptions {
-  return { 'grpc.keepalive_time_ms': 2_000, 'grpc.keepalive_timeout_ms': 3_000 * factor };
+export const PING_MS = 2_000;
+/** A server merely frees what such a client holds, and a client that only makes calls notices their timeouts (client-calls.ts). */
+export const RARE_PING_MS = 30_000;
+
+export function keepaliveOptions(pingMs: number, { factor }: Deadlines): ChannelOptions {
+  return { 'grpc.keepalive_time_ms': pingMs, 'grpc.keepalive_timeout_ms': 3_000 * factor };
 }
 
 const COMMON: ChannelOptions = {
@@ -41,7 +45,6 @@ const COMMON: ChannelOptions = {
   // The memory limit of one HTTP/2 session, in MiB. It must exceed what can be queued per node
   // (MAX_UNACKED_BYTES_PER_NODE), or streams are refused.
   'grpc-node.max_session_memory': 128,
-  ...keepaliveOptions(DEFAULT_DEADLINES),
 };
 
 /**

@@ -13,7 +13,13 @@ import { type ProcessLevel, type StreamPeer, storageNodeOf } from '../../level/p
 import type { NodeId } from '../../log/lsn.ts';
 import { WrongNodeError } from '../../messages/transport.ts';
 import type { Tls } from '../tls/tls.ts';
-import { CLIENT_OPTIONS, CONNECT_TIMEOUT_MS, keepaliveOptions } from './channel-options.ts';
+import {
+  CLIENT_OPTIONS,
+  CONNECT_TIMEOUT_MS,
+  keepaliveOptions,
+  PING_MS,
+  RARE_PING_MS,
+} from './channel-options.ts';
 import { credentialsOf } from './mutual-tls.ts';
 import type { Deadlines } from '../../base/deadlines.ts';
 import { SIGNAL_OPTION, targetOf } from './resolver.ts';
@@ -22,6 +28,8 @@ export interface ChannelTarget {
   readonly address: string;
   /** The node that must be at the address. Without it, any node is accepted. */
   readonly nodeId?: NodeId;
+  /** True if the caller opens no streams, and its calls have timeouts of a few seconds. It then needs few pings. */
+  readonly onlyCalls?: true;
 }
 
 export class NodeChannel {
@@ -54,7 +62,7 @@ export class NodeChannel {
       credentialsOf(this.#tls, this.connectTimeoutMs),
       {
         ...CLIENT_OPTIONS,
-        ...keepaliveOptions(this.#deadlines),
+        ...keepaliveOptions(this.#target.onlyCalls ? RARE_PING_MS : PING_MS, this.#deadlines),
         [SIGNAL_OPTION]: this.#sockets.signal,
       },
     );
@@ -84,6 +92,16 @@ export class NodeChannel {
     this.#stopWatchdog();
     client.close();
     if (!isConnected) this.#sockets.abort();
+  }
+
+  /**
+   * Called when a call has timed out, and nothing has arrived for `silentMs`. The kernel would keep resending at ever longer
+   * intervals, so without frequent pings this discards the connection.
+   */
+  onSilence(silentMs: number): void {
+    if (!this.#target.onlyCalls || silentMs < this.connectTimeoutMs) return;
+    this.close();
+    this.#sockets.abort();
   }
 
   #watch(client: Client): void {

@@ -43,6 +43,8 @@ interface CallStream {
   node: StreamPeer | null;
   /** The requests that wait for the stream to come up. */
   readonly unsent: CallRequest[];
+  /** When the first call since the last reply was sent, or null if there is none. */
+  silentSinceMs: number | null;
 }
 
 interface Waiting {
@@ -97,6 +99,7 @@ export class GrpcClientCalls {
   #send(request: CallRequest): void {
     this.#stream ??= this.#open();
     const stream = this.#stream;
+    if (request.method !== '') stream.silentSinceMs ??= performance.now();
     if (stream.node === null) stream.unsent.push(request);
     else if (request.body.length <= MAX_BUNDLED_BYTES) stream.bundler.add(request);
     else {
@@ -118,7 +121,7 @@ export class GrpcClientCalls {
       if (this.#stream === stream) call.write(announcer.levelled(request));
     };
     const bundler = new Bundler({ serialize: requestSerialize, write, schedule: setImmediate });
-    const stream: CallStream = { call, write, bundler, node: null, unsent: [] };
+    const stream: CallStream = { call, write, bundler, node: null, unsent: [], silentSinceMs: null };
     const gate = new LevelGate<Decoded>(
       this.#level,
       (reply) => {
@@ -161,6 +164,7 @@ export class GrpcClientCalls {
 
   #onReply(stream: CallStream, reply: Decoded): void {
     if (this.#stream !== stream) return;
+    stream.silentSinceMs = null;
     if (reply instanceof TidemarkError) {
       this.#giveUpOn(stream, { code: status.INTERNAL, details: reply.message });
       return;
@@ -189,7 +193,9 @@ export class GrpcClientCalls {
   #giveUp(id: number, timeoutMs: number): void {
     const details = `no response within ${timeoutMs} ms`;
     this.#take(id)?.reject(errorOfStatus(this.#nodeId, { code: status.DEADLINE_EXCEEDED, details }));
+    const silentSinceMs = this.#stream?.silentSinceMs ?? null;
     this.#send({ id, method: '', body: NO_BODY });
+    if (silentSinceMs !== null) this.#channel.onSilence(performance.now() - silentSinceMs);
   }
 
   #take(id: number): Waiting | null {

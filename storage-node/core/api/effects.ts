@@ -139,5 +139,5 @@ export type CoreEvent =
    * directory already refuses older builds.
    */
   | { readonly kind: 'level'; readonly level: number }
-  /** Fires periodically (the driver's TICK_MS) and drives gossip, coalescing, collection and lease expiry. */
+  /** Fires ten times a second while the core `needsTick`, and otherwise once. It drives gossip, coalescing, collection and lease expiry. */
   | { readonly kind: 'tick' };

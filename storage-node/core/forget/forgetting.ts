@@ -92,6 +92,10 @@ export class Forgetting {
     );
   }
 
+  get needsTick(): boolean {
+    return this.#watch.isBehind || this.#isAuditDue;
+  }
+
   onTick(): void {
     const { ctx } = this.#state;
     if (ctx.isSuspect && ctx.whyUnverified(null) === null && this.#round.number > 0) {

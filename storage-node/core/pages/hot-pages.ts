@@ -1,6 +1,6 @@
 /**
  * Keeps frequently changed pages cached and nearly current, so that a read applies only a few records.
- * Coalescing alone runs too rarely for that.
+ * Coalescing alone runs too rarely for that. While no compute node reads the segment, no page counts as hot (page-chains.ts).
  */
 import type { PageNumber } from '../../../src/log/lsn.ts';
 import type { Run } from '../../../src/log/run.ts';

@@ -113,6 +113,10 @@ export class QuietSegments {
       if (isUp && heardAtMs !== null && unreached.includes(nodeId)) this.#cutOffWriters.add(computeId);
   }
 
+  get needsTick(): boolean {
+    return this.#quiet.size > 0 || this.#unsettled.size > 0;
+  }
+
   onTick(): void {
     const nowMs = this.#node.now.monotonicMs;
     this.#endOldest(nowMs);

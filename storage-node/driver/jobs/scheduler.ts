@@ -33,6 +33,8 @@ interface Job extends JobOptions {
   readonly steps: Steps;
   timer?: Timer;
   isDue?: (() => boolean) | undefined;
+  wasDue?: boolean;
+  pausedUntilMs?: number | undefined;
   running?: Promise<unknown>;
 }
 
@@ -46,12 +48,14 @@ interface SchedulerOptions {
   readonly onStoreFault: (error: Error) => void;
 }
 
-/** A node counts as serving for this many ticks after a request, because a scan visits the nodes in turn. */
-const SERVING_TICKS = 10;
+/** A pause of this length needs no timer. It ends on a tick, and those come at least once a second. */
+const TICKED_PAUSE_MS = 2_000;
+/** A node counts as serving for this long after a request, because a scan visits the nodes in turn. */
+const SERVING_MS = 1_000;
 /** Appends of this size in about a second are bulk writes. */
 const BULK_BYTES = 1 * MIB;
-/** Bulk writes count for this many ticks, because the writer of large commits sends nothing while its next statement runs. */
-const BULK_TICKS = 300;
+/** Bulk writes count for this long, because the writer of large commits sends nothing while its next statement runs. */
+const BULK_MS = 30_000;
 /** A rewrite leaves this much disk space to LevelDB, whose failed write would be fatal. */
 const RESERVED_BYTES = 16 * MIB;
 /**
@@ -66,11 +70,11 @@ export class JobScheduler implements Conditions {
   readonly #jobs: Job[] = [];
   readonly #pacer = new Pacer();
   #isStopped = false;
-  /** The ticks since a read or an append last arrived. */
-  #unservedTicks = SERVING_TICKS;
-  /** The size of recent appends. A tenth of it is forgotten in each tick. */
+  /** When a read or an append last arrived. */
+  #servedAtMs = Number.NEGATIVE_INFINITY;
+  /** The size of the appends until then. It fades with a time constant of SERVING_MS. */
   #appendedBytes = 0;
-  #ticksSinceBulk = BULK_TICKS;
+  #bulkAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: SchedulerOptions) {
     this.#options = options;
@@ -99,19 +103,29 @@ export class JobScheduler implements Conditions {
     for (const { running, mayHang } of this.#jobs) if (!(hasFailed && mayHang)) await running;
   }
 
+  /** True while a job that waited for a condition is at work, because its next condition may hold at once. */
+  get needsTick(): boolean {
+    return this.#jobs.some(({ wasDue }) => wasDue === true);
+  }
+
   onTick(): void {
-    this.#unservedTicks += 1;
-    this.#ticksSinceBulk += 1;
-    this.#appendedBytes *= 0.9;
-    this.idleness.onTick(this.nowMs);
-    for (const job of this.#jobs) if (job.isDue?.()) this.#resume(job);
+    const { nowMs } = this;
+    this.idleness.onTick(nowMs);
+    for (const job of this.#jobs) {
+      if (job.pausedUntilMs !== undefined && nowMs >= job.pausedUntilMs) this.#resume(job);
+      if (job.isDue === undefined) continue;
+      job.wasDue = job.isDue();
+      if (job.wasDue) this.#resume(job);
+    }
   }
 
   /** Notes that a read or an append has arrived. */
   noteServing(appendedBytes: number): void {
-    this.#unservedTicks = 0;
-    this.#appendedBytes += appendedBytes;
-    if (this.#appendedBytes >= BULK_BYTES) this.#ticksSinceBulk = 0;
+    const { nowMs } = this;
+    this.#appendedBytes =
+      this.#appendedBytes * Math.exp((this.#servedAtMs - nowMs) / SERVING_MS) + appendedBytes;
+    this.#servedAtMs = nowMs;
+    if (this.#appendedBytes >= BULK_BYTES) this.#bulkAtMs = nowMs;
   }
 
   get isStopped(): boolean {
@@ -138,9 +152,10 @@ export class JobScheduler implements Conditions {
    */
   rivals(): Rivals {
     const { machine } = this.#options.gauges;
-    const hasRivals = this.#unservedTicks < SERVING_TICKS || machine?.isSaturated(this.nowMs) === true;
+    const { nowMs } = this;
+    const hasRivals = nowMs - this.#servedAtMs < SERVING_MS || machine?.isSaturated(nowMs) === true;
     if (!hasRivals || this.isShort) return 'none';
-    return this.#ticksSinceBulk < BULK_TICKS ? 'bulk' : 'some';
+    return nowMs - this.#bulkAtMs < BULK_MS ? 'bulk' : 'some';
   }
 
   /** Returns how long garbage collection should rest after a short step. */
@@ -168,11 +183,14 @@ export class JobScheduler implements Conditions {
     if (this.#isStopped) return;
     const { timers, onFatal, onStoreFault } = this.#options;
     job.isDue = undefined;
+    job.pausedUntilMs = undefined;
     job.running = job.steps.next().then(
       ({ done, value }) => {
+        job.wasDue &&= typeof value === 'function';
         if (done || this.#isStopped) return;
-        if (typeof value === 'number') job.timer = timers.after(value, () => this.#resume(job));
-        else job.isDue = value;
+        if (typeof value === 'function') job.isDue = value;
+        else if (value < TICKED_PAUSE_MS) job.timer = timers.after(value, () => this.#resume(job));
+        else job.pausedUntilMs = this.nowMs + value;
       },
       (error: Error) => {
         if (this.#isStopped) return;

@@ -184,7 +184,7 @@ async function writeFiles(live: string, copy: string, effects: readonly DiskEffe
   };
   const extentDisk = new FileExtentDisk(extentsPath);
   const extents = await withExtents(store, extentDisk);
-  const writer = new StoreWriter(extents, nodeTimers, failed);
+  const writer = new StoreWriter(extents, failed);
   /** The flushes and the final copy take turns. */
   let turn = Promise.resolve();
   const flushStore = (): Promise<void> => {

@@ -29,7 +29,7 @@ mutual.close();
 async function rig(
   tls: Tls | null,
   fates: ('reset' | 'ignore')[],
-  { host = '127.0.0.1', factor = 0.25 } = {},
+  { host = '127.0.0.1', factor = 0.25, target = {} } = {},
 ) {
   const server: StorageNodeServer = await StorageNodeServer.listen(
     '127.0.0.1:0',
@@ -57,7 +57,7 @@ async function rig(
   });
   await once(proxy.listen(0, '127.0.0.1'), 'listening');
   const address = `${host}:${(proxy.address() as AddressInfo).port}`;
-  const client = new GrpcStorageNodeClient({ nodeId, address }, undefined, tls, {
+  const client = new GrpcStorageNodeClient({ nodeId, address, ...target }, undefined, tls, {
     ...DEFAULT_DEADLINES,
     factor,
   });
@@ -70,12 +70,17 @@ async function rig(
     proxy.close();
     return server.close();
   });
-  const outcome = (): Promise<string> =>
-    client.call('registerList', { clusterId: '', prefix: '' }, { timeoutMs: 60_000 }).then(
+  /** Makes the open connections drop everything, and returns their ends at the client's side. */
+  const silence = (): Socket[] => {
+    for (const socket of passed) socket.unpipe().resume();
+    return passed.filter((_, index) => index % 2 === 0);
+  };
+  const outcome = (timeoutMs = 60_000): Promise<string> =>
+    client.call('registerList', { clusterId: '', prefix: '' }, { timeoutMs }).then(
       () => 'ok',
       ({ message }: Error) => message,
     );
-  return { client, ignored, cut, outcome };
+  return { client, ignored, cut, silence, outcome };
 }
 
 describe.each([
@@ -90,6 +95,15 @@ describe.each([
       await expect.poll(() => ignored.map(({ closed }) => closed)).toEqual([true]);
     },
   );
+
+  it('discards a silent connection after timeouts, if it has only rare pings', async () => {
+    const { silence, outcome } = await rig(tls, [], { target: { onlyCalls: true } });
+    await expect.poll(outcome).toBe('ok');
+    const silenced = silence();
+    expect(await outcome(40)).toContain('no response');
+    await expect.poll(() => outcome(1_000)).toBe('ok');
+    await expect.poll(() => silenced.filter(({ closed }) => !closed)).toEqual([]);
+  });
 });
 
 it('looks the name up again, and keeps its address while the name server is silent', async () => {

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
-import { nodeTimers } from '../../../src/adapters/timers.ts';
 import type { KvOp, KvRange } from '../../../src/env/env.ts';
 import { type Lsn, NO_LSN, type PageNumber, type PgIndex, type VolumeId } from '../../../src/log/lsn.ts';
 import { blockOf, PageRows, rowSeed } from '../../../src/log/page-rows.ts';
@@ -44,7 +43,6 @@ const LIMITS: ExtentLimits = {
 };
 
 /** The writer's pause never ends, so only what is waited for gets written. */
-const NO_TIMERS = { ...nodeTimers, after: () => ({ cancel: () => undefined }) };
 
 type Access = 'disk read' | 'disk write' | 'store read' | 'store flush';
 
@@ -117,7 +115,7 @@ export class ExtentRig {
       random,
       limits: this.#limits,
     });
-    const writer = new StoreWriter(extents, NO_TIMERS, (error) => assert.fail(error));
+    const writer = new StoreWriter(extents, (error) => assert.fail(error));
     const between = (work: () => Promise<void>): void => writer.between(work);
     const collector = new ExtentCollector({
       parts: extents.parts,

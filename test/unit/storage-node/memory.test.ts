@@ -74,7 +74,7 @@ it.each([
 ])(
   'with %i of 320 MiB resident, collects %i times for new buffers, although they stay',
   (residentMib, times) => {
-    vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
     const rss = vi.spyOn(process.memoryUsage, 'rss').mockReturnValue(residentMib * MIB);
     onTestFinished(() => {
       rss.mockRestore();

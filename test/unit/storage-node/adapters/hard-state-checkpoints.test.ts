@@ -24,7 +24,6 @@ async function open(image: JournalImage, encryptor: Vault | null = null) {
     timers: nodeTimers,
     flushStore: async () => undefined,
     onFatal: (error) => expect.unreachable(error.message),
-    idleMs: Number.POSITIVE_INFINITY,
   });
   journal.replayed();
   const state = Object.fromEntries(

@@ -77,7 +77,6 @@ class Bench {
       onFatal: (error) => {
         bench.fatal = error;
       },
-      idleMs: Number.POSITIVE_INFINITY,
       ...options,
     });
     if (options.replayed !== false) journal.replayed();
@@ -271,15 +270,37 @@ describe('journal', () => {
   });
 
   it('writes an empty entry on idle, once, which repeats the hard state ops of the last', async () => {
-    const bench = await Bench.open(emptyImage(RING_BYTES), { idleMs: 5 });
+    const bench = await Bench.open(emptyImage(RING_BYTES));
     await bench.append(hardState('promise', '7'));
-    await new Promise((resolve) => setTimeout(resolve, 60));
-    expect(bench.disk.ringWrites).toBe(2);
+    const writesAtTicks = [];
+    for (let tick = 0; tick < 4; tick += 1) {
+      expect(bench.journal.needsTick).toBe(tick < 2);
+      bench.journal.onTick();
+      await bench.journal.drain();
+      writesAtTicks.push(bench.disk.ringWrites);
+    }
+    expect(writesAtTicks).toEqual([1, 2, 2, 2]);
     const image = bench.disk.image();
     image.ring[60]! ^= 1; // the real entry
     const after = await Bench.open(image);
     expect(after.recovery.damaged).toBe(true);
     expect(hardStateOf(after.recovery)).toEqual({ promise: '7' });
+  });
+
+  it('passes a barrier at once only if nothing is pending', async () => {
+    const bench = await Bench.open();
+    const passed: string[] = [];
+    bench.journal.append([], () => passed.push('idle'));
+    bench.journal.append([home(1, 'a')], () => passed.push('entry'));
+    bench.journal.append([], () => passed.push('queued'));
+    expect(passed).toEqual(['idle']);
+    const { writeRing } = bench.disk;
+    bench.disk.writeRing = (...args) => {
+      bench.journal.append([], () => passed.push('writing'));
+      return writeRing.apply(bench.disk, args);
+    };
+    await bench.journal.drain();
+    expect(passed).toEqual(['idle', 'entry', 'queued', 'writing']);
   });
 
   it('stops at the first disk failure, and acknowledges nothing more', async () => {

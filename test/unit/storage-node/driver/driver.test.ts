@@ -78,6 +78,7 @@ class ScriptedCore implements Core {
   readonly limits = DEFAULT_CORE_LIMITS;
   isReady = true;
   isIntact = true;
+  needsTick = true;
   incarnation = '1.test';
   readonly events: CoreEvent[] = [];
   script: (event: CoreEvent) => readonly CoreEffect[] = () => [];
@@ -131,7 +132,7 @@ async function rig(
   const fatal: Error[] = [];
   const storeFaults: Error[] = [];
   const failed = (error: Error): void => driver.fail(error);
-  const storeWriter = new StoreWriter(store, nodeTimers, failed);
+  const storeWriter = new StoreWriter(store, failed);
   const { journal, recovery } = await Journal.open({
     disk,
     crc32: nodeCrc32,
@@ -337,6 +338,21 @@ describe('storage node driver', () => {
         .sort(),
     ).toEqual([5, 7]);
     expect(store.batches.length).toBeLessThanOrEqual(3);
+  });
+
+  it('gives the store one batch for many persists, and follows them with an empty entry, without being asked', async () => {
+    const { core, driver, store, disk, journal, replies } = await rig();
+    core.needsTick = false;
+    core.script = (event) =>
+      event.kind === 'request'
+        ? [{ kind: 'persist', ops: [home(event.replyTo, 'a')], whenDurable: [reply(event.replyTo)] }]
+        : [];
+    for (const id of [1, 2, 3]) list(id, driver);
+    await journal.drain();
+    expect(replies).toEqual([1, 2, 3]);
+    await eventually(() =>
+      expect([store.batches, disk.ringWrites, journal.needsTick]).toEqual([[3], 2, false]),
+    );
   });
 
   it('lets a query of what is written overtake writes in flight', async () => {

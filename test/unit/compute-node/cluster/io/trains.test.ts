@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { MAX_HOLD_MS, Trains } from '../../../../../compute-node/cluster/io/trains.ts';
+import { Trains } from '../../../../../compute-node/cluster/io/trains.ts';
 import { nodeClock } from '../../../../../src/adapters/clock.ts';
 import { nodeTimers } from '../../../../../src/adapters/timers.ts';
 import type { Lsn, NodeId, VolumeId } from '../../../../../src/log/lsn.ts';
@@ -19,7 +19,7 @@ beforeEach(() => {
   const send = (_: NodeId, { volume }: AppendRequest) => {
     sent += volume;
   };
-  trains = new Trains({ send, clock: nodeClock, timers: nodeTimers });
+  trains = new Trains({ send, onDeparture: () => {}, clock: nodeClock, timers: nodeTimers });
 });
 afterEach(() => void vi.useRealTimers());
 
@@ -87,7 +87,7 @@ it('waits only briefly for a train that gets no quorum', () => {
   commit('abcdef');
   sentWithin(0);
   commit('g');
-  expect(sentWithin(MAX_HOLD_MS)).toBe('g');
+  expect(sentWithin(3 * 15)).toBe('g');
 });
 
 it('keeps the order when a large boxcar leaves at once', () => {

@@ -1,5 +1,4 @@
 import { describe, expect, it, vi } from 'vitest';
-import { nodeTimers } from '../../../../../src/adapters/timers.ts';
 import { addReclaimer } from '../../../../../storage-node/driver/jobs/reclaimer.ts';
 import { StoreWriter } from '../../../../../storage-node/driver/store-writer.ts';
 import { manualJobs } from '../../../../support/storage/manual-jobs.ts';
@@ -10,7 +9,7 @@ const put = { type: 'put', key: Uint8Array.of(1), value: Uint8Array.of(1) } as c
 
 async function opened() {
   const store = new MemoryKv();
-  const writer = new StoreWriter(store, nodeTimers, (error) => {
+  const writer = new StoreWriter(store, (error) => {
     throw error;
   });
   const ends: (() => void)[] = [];

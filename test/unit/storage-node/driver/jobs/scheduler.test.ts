@@ -91,13 +91,13 @@ it('rests between two steps only while the node has rivals', async () => {
 
 it('keeps up with bulk writes through the pauses between their commits', () => {
   const { jobs } = manualJobs();
-  const rivalsAfter = (ticks: number) => {
-    for (let i = 0; i < ticks; i += 1) jobs.onTick();
+  const rivalsAfter = (ms: number) => {
+    vi.spyOn(jobs, 'nowMs', 'get').mockReturnValue(jobs.nowMs + ms);
     jobs.noteServing(0);
     return jobs.rivals();
   };
   jobs.noteServing(MIB);
-  expect([rivalsAfter(200), rivalsAfter(200)]).toEqual(['bulk', 'some']);
+  expect([rivalsAfter(20_000), rivalsAfter(20_000)]).toEqual(['bulk', 'some']);
 });
 
 it('scrubs the tables daily or on request, and reports one that fails twice', async () => {

@@ -50,8 +50,8 @@ describe('group commit', () => {
     net.effects.length = 0;
     twoClients(net);
     const later = net.effects.find((effect) => effect.kind === 'flush-later');
-    expect(later?.afterMs).toBeGreaterThan(7);
-    expect(later?.afterMs).toBeLessThanOrEqual(8);
+    expect(later?.afterMs).toBeGreaterThan(2 * 8);
+    expect(later?.afterMs).toBeLessThanOrEqual(3 * 8);
     net.nowMs += later?.afterMs ?? 0;
     net.step({ kind: 'flush' });
     expect(lsnsSentTo(net, a)).toEqual([[0], [1]]);
@@ -125,10 +125,10 @@ describe('writers that queue for the lock', () => {
 
   it('share a boxcar, until waiting costs more than it saves', () => {
     const net = turnTakers(3);
-    for (let i = 1; i <= 5; i += 1) {
+    for (let i = 1; i <= 6; i += 1) {
       net.commit(i);
-      expect(sizesSentTo(net, a)).toEqual(i < 5 ? [] : [5]);
-      if (i < 5) pass(net, TURN_MS);
+      expect(sizesSentTo(net, a)).toEqual(i < 6 ? [] : [6]);
+      if (i < 6) pass(net, TURN_MS);
     }
   });
 
@@ -162,7 +162,7 @@ describe('writers that queue for the lock', () => {
   it('are sent immediately if the queue is empty, lock times are long, or boxcars do not contend', () => {
     const alone = turnTakers(0);
     // The writer does not wait for a client that got its response and has not returned.
-    pass(alone, 10);
+    pass(alone, 30);
     alone.commit(1);
     expect(sizesSentTo(alone, a)).toEqual([1]);
 
