@@ -32,6 +32,8 @@ export interface LoadOptions {
   readonly durationMs: number;
   /** Also receives the counted latencies, so that several runs can be pooled. */
   readonly pool?: Histogram | undefined;
+  /** Runs before each operation, and does not count towards its latency. */
+  readonly pause?: (() => Promise<void>) | undefined;
 }
 
 export async function runLoad(options: LoadOptions): Promise<LoadResult> {
@@ -42,6 +44,7 @@ export async function runLoad(options: LoadOptions): Promise<LoadResult> {
   let allOperations = 0;
   const client = async (operate: Operation): Promise<void> => {
     for (;;) {
+      if (options.pause !== undefined) await options.pause();
       const beginMs = performance.now();
       if (beginMs >= untilMs) return;
       await operate();

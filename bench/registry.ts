@@ -17,6 +17,7 @@ import { spread } from './suites/spread.ts';
 import { start } from './suites/start.ts';
 import { timeline } from './suites/timeline.ts';
 import { tracker } from './suites/tracker.ts';
+import { wakeUps } from './suites/wake-ups.ts';
 import { writes } from './suites/writes.ts';
 import { zones } from './suites/zones.ts';
 
@@ -24,6 +25,7 @@ const OWN_SUITES: readonly Suite[] = [
   quorum,
   zones,
   writes,
+  wakeUps,
   overload,
   select,
   applications,

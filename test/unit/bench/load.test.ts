@@ -20,3 +20,9 @@ it('counts the operations between the warm-up and the end', async () => {
   const found = await run({ operations: [operation], warmUpMs: 95, durationMs: 1_000 });
   expect(found).toMatchObject({ perSecond: 400, maxMs: 7, allOperations: 437 });
 });
+
+it('does not count the pause before an operation towards its latency', async () => {
+  const operations = [() => pause(2)];
+  const found = await run({ operations, warmUpMs: 0, durationMs: 1_000, pause: () => pause(8) });
+  expect(found).toMatchObject({ perSecond: 100, maxMs: 2 });
+});
