@@ -1,6 +1,7 @@
-/** Searches the models of identity and seats with every rule, and again without each one. */
+/** Searches the models of identity, seats and progress numbers with every rule, and again without each one. */
 import { expect, test } from 'vitest';
 import { Copies, COPY_RULES, type CopyRule } from './copies.ts';
+import { Progress, PROGRESS_RULES, type ProgressRule } from './progress.ts';
 import { search } from './search.ts';
 import { VOTE_RULES, type VoteRule, type VoteScene } from './vote-scene.ts';
 import { Votes } from './votes.ts';
@@ -51,6 +52,15 @@ const COPIES_WITHOUT: Record<CopyRule, string> = {
   computeNeedsVoucher: 'served',
 };
 
+const PROGRESS_WITHOUT: Record<ProgressRule, string> = {
+  durableBeforeOffered: 'accused',
+  offeredAfterResponse: 'accused',
+  numberOfCurrentIncarnation: 'accused',
+  confirmationOfCurrentIncarnation: 'unstored',
+  ignoresHigherConfirmation: 'unstored',
+  comparedWithStart: 'unnoticed',
+};
+
 test.each(Object.entries(SCENES))('no state of %s breaks an invariant', (_, scene) => {
   expect(search(new Votes(scene))).toMatchObject({ violation: null, steps: [] });
 });
@@ -67,4 +77,12 @@ test('no state of a cluster and its copy breaks an invariant', () => {
 
 test.each(COPY_RULES)('an invariant of copies breaks without the rule %s', (rule) => {
   expect(search(new Copies([rule])).violation).toBe(COPIES_WITHOUT[rule]);
+});
+
+test('no state of a relayed progress number breaks an invariant', () => {
+  expect(search(new Progress())).toMatchObject({ violation: null, steps: [] });
+});
+
+test.each(PROGRESS_RULES)('an invariant of progress numbers breaks without the rule %s', (rule) => {
+  expect(search(new Progress([rule])).violation).toBe(PROGRESS_WITHOUT[rule]);
 });
