@@ -5,13 +5,14 @@
  * report a write that was merely in flight as damage.
  *
  * Damage is limited to what the design promises to detect: one place at a time, and never the newest entry
- * before another has followed it (an empty one follows within milliseconds).
+ * before another has followed it (an empty one follows within two ticks).
  */
 import { HARD_STATE_COPIES, SECTOR_BYTES } from '../../../storage-node/adapters/journal-disk.ts';
 import type { DurableOp } from '../../../storage-node/core/api/effects.ts';
 import { openJournal, type OpenedJournal } from '../../../storage-node/driver/assemble.ts';
 import { DividedStore } from '../../../storage-node/driver/divided-store.ts';
 import { homeOps } from '../../../storage-node/driver/driver.ts';
+import { Ticker } from '../../../storage-node/driver/ticker.ts';
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
 import { silentLogger } from '../../../src/adapters/logger.ts';
 import { divideStore } from '../../../storage-node/old-formats/undivided-store.ts';
@@ -116,10 +117,20 @@ export class JournalScenario {
         )
         .then((result) => {
           opened = result;
+          this.#startTicks(result);
         }, fail);
     });
     this.#world.run(this.#world.nowMs + QUIET_MS, () => opened !== null);
     return opened;
+  }
+
+  /** Ticks as the driver does. The journal's empty entry and the store's batches depend on that. */
+  #startTicks({ journal, storeWriter }: OpenedJournal): void {
+    const onTick = (isSecond: boolean): void => {
+      journal.onTick();
+      if (isSecond || !journal.needsTick) storeWriter.writeQueued();
+    };
+    new Ticker({ needsTick: () => true, onTick, clock: this.#process, timers: this.#process }).start();
   }
 
   /** Checks a recovery. Returns true if the node can continue with these disks. */
