@@ -20,7 +20,7 @@ import { isWhole } from '../checks/extents.ts';
 import { DiskState } from '../disk/disk-state.ts';
 import { JournalFiles, SimJournalDisk } from '../disk/journal-disk.ts';
 import { afterDelay, KvFiles, SimKv } from '../disk/kv.ts';
-import { checkSleep } from '../checks/sleep.ts';
+import { checkedTick } from '../checks/sleep.ts';
 import type { Durability } from '../checks/durability.ts';
 import { type Dial, SimClient, type Host, type Tap } from '../world/client.ts';
 import type { Links } from '../world/links.ts';
@@ -319,9 +319,9 @@ export class SimStorageNode implements Host {
     for (const finding of recovery.findings) world.note(nodeId, () => `finds: ${finding}`);
     const step = core.step.bind(core);
     core.step = (event, now) => {
-      const effects = step(event, now);
+      const run = () => step(event, now);
+      const effects = event.kind === 'tick' ? checkedTick(world, core, run) : run();
       this.#options.onStep(this);
-      if (event.kind === 'tick') checkSleep(world, core);
       return effects;
     };
     this.core = core;

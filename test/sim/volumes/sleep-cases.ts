@@ -5,9 +5,11 @@ import { unpackBoxcar } from '../../../src/log/codec.ts';
 import type { Lsn, NodeId, PageNumber, PgIndex } from '../../../src/log/lsn.ts';
 import { encodeRetention } from '../../../src/register/codec.ts';
 import type { RetentionValue } from '../../../src/register/values.ts';
+import { Leases } from '../../../storage-node/core/api/leases.ts';
 import type { CoreLimits } from '../../../storage-node/core/api/limits.ts';
 import { InstalledManifest } from '../../../storage-node/core/segment/installed-manifest.ts';
 import type { Segment } from '../../../storage-node/core/segment/segment.ts';
+import { whyUrgent } from '../checks/sleep.ts';
 import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../support/storage/storage-cluster.ts';
 import { TestVolume } from '../../support/storage/storage-volume.ts';
 
@@ -62,6 +64,14 @@ class IdleCluster extends StorageCluster {
     for (const node of nodes) this.ask(node, 'reportRetention', body);
   }
 
+  tickAsNeeded(ms: number): void {
+    for (let passed = 0; passed < ms; passed += 100) {
+      this.nowMs += 100;
+      for (const node of SIX) if (this.core(node)?.needsTick) this.inject(node, { kind: 'tick' });
+      this.pump();
+    }
+  }
+
   isolateFirst(): void {
     for (const other of [...OTHERS, SPARE]) this.cut(FIRST, other);
   }
@@ -114,6 +124,61 @@ export const SLEEP_CASES: Readonly<Record<string, () => void>> = {
     cluster.restart(FIRST);
     cluster.rest(70_000);
     assert.equal(cluster.pulls, 0);
+  },
+
+  'the cores of an idle cluster come to rest, also after a restart'() {
+    const cluster = new IdleCluster();
+    cluster.writeQuietly(SIX);
+    cluster.restart(FIRST);
+    cluster.rest();
+    for (let ms = 0; ms < 20_000; ms += 500) {
+      assert.deepEqual(
+        SIX.filter((node) => cluster.core(node)?.needsTick),
+        [],
+      );
+      cluster.advance(500);
+    }
+  },
+
+  'a core needs ticks while a segment is quiet or awake'() {
+    const cluster = new IdleCluster();
+    const core = cluster.core(FIRST)!;
+    const expectTicksWhileUrgent = (): void => {
+      for (let ms = 0; ms < 4_000; ms += 50) {
+        assert.ok(core.needsTick || whyUrgent(core) === null, `it rests although ${whyUrgent(core)}`);
+        cluster.advance(50);
+      }
+    };
+    cluster.writeQuietly(SIX);
+    expectTicksWhileUrgent();
+    core.segments.woken.add(cluster.segment());
+    expectTicksWhileUrgent();
+  },
+
+  'a core needs ticks while it holds a reply'() {
+    const cluster = new IdleCluster();
+    const { volume } = cluster;
+    const core = cluster.core(FIRST)!;
+    core.leases = new Leases(8_000, cluster.nowMs, false);
+    const append = volume.append(volume.writeMany(2, 4), { vdl: volume.lastLsn });
+    assert.equal(cluster.call(FIRST, 'append', append), null);
+    cluster.rest(7_000);
+    assert.ok(core.needsTick);
+    cluster.rest(2_000);
+    assert.ok(!core.needsTick);
+  },
+
+  'a core needs ticks until its peers have a change, and they until they have stored it'() {
+    const cluster = new IdleCluster();
+    const image = cluster.disk(FIRST).copy();
+    const ballot = { number: 2, writerId: 'w2' };
+    cluster.ask(FIRST, 'registerPrepare', { clusterId: TEST_CLUSTER, key: 'name/main', ballot });
+    cluster.tickAsNeeded(300);
+    for (const node of SIX) cluster.crash(node);
+    for (const node of OTHERS) cluster.restart(node);
+    cluster.putBack(FIRST, image);
+    cluster.advance(300);
+    assert.ok(cluster.logs.some(({ message }) => message.includes('may have lost promised')));
   },
 
   'a copy that missed the last write and a new volume is repaired'() {
@@ -242,7 +307,8 @@ export const SLEEP_CASES: Readonly<Record<string, () => void>> = {
     cluster.write([FIRST]);
     segment.onChange = onChange;
     assert.equal(cluster.core(FIRST)?.whyNeglected(segment), 'sleeps although it has work');
-    cluster.rest();
+    // A pass of the audit takes ten steps.
+    cluster.rest(55_000);
     assert.equal(segment.coalesced, cluster.volume.lastLsn);
   },
 

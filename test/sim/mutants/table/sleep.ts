@@ -1,4 +1,4 @@
-/** Mutants of summaries, and of what wakes a sleeping segment. */
+/** Mutants of summaries, and of what wakes a sleeping segment or a resting core. */
 import { inCase, type Edit, type Mutant } from '../mutant.ts';
 
 const SLEEP_CASES = 'test/sim/volumes/sleep-cases.ts';
@@ -8,7 +8,7 @@ const SUMMARIES = `${CORE}/members/summaries.ts`;
 /** The text before each call of `onChange` in segment.ts. */
 const BEFORE_ON_CHANGE: Readonly<Record<string, string>> = {
   records: 'if (admission.pieces.length === 0) return [];\n    if (!isFromWriter) ',
-  round: 'this.log.remember(round, forgotten);\n    ',
+  round: 'this.chains.noteRound();\n    ',
   promise: 'this.#promised = epoch;\n    ',
   vdl: 'this.#tail = tail;\n    if (!isFromWriter) ',
   orphans: 'this.#orphanedLsn = this.scl;\n    ',
@@ -70,6 +70,42 @@ export const SLEEP_MUTANTS: readonly Mutant[] = [
     file: `${CORE}/node.ts`,
     find: 'segment.onChange(segment);',
     replace: '',
+  }),
+  mutant('rests-with-held-reply', 'A core needs ticks while it holds a reply.', 'while it holds a reply', {
+    file: `${CORE}/node.ts`,
+    find: '!this.#held.isEmpty ||',
+    replace: '',
+  }),
+  mutant('rests-with-quiet-segment', 'A core needs ticks while a segment is quiet.', 'quiet or awake', {
+    file: `${CORE}/node.ts`,
+    find: 'this.quiet.needsTick ||',
+    replace: '',
+  }),
+  {
+    name: 'rests-with-awake-segment',
+    rule: 'A core needs ticks while a segment is awake.',
+    arena: 'cluster',
+    edits: [{ file: `${CORE}/node.ts`, find: 'this.#scheduler.needsTick ||', replace: '' }],
+  },
+  mutant('rests-with-unreported-change', 'A core needs ticks until a change is reported.', 'have a change', {
+    file: `${CORE}/recovery/memory-exchange.ts`,
+    find: ' && this.#hasNews(ctx, link)) return true;',
+    replace: ' && false) return true;',
+  }),
+  mutant(
+    'rests-with-unwritten-memory',
+    "A core needs ticks until a peer's report is stored.",
+    'have a change',
+    {
+      file: `${CORE}/recovery/memory-exchange.ts`,
+      find: 'this.memory.hasUnwritten || ',
+      replace: '',
+    },
+  ),
+  mutant('never-rests', 'A call that only shows that the node is up needs no quick ticks.', 'come to rest', {
+    file: `${CORE}/recovery/memory-exchange.ts`,
+    find: ' && this.#hasNews(ctx, link)) return true;',
+    replace: ') return true;',
   }),
   ...Object.entries(BEFORE_ON_CHANGE).map(([change, before]) =>
     mutant(`unannounced-${change}`, 'Every change of a segment calls `onChange`.', 'is announced', {

@@ -6,7 +6,7 @@ import { encodeRetention } from '../../../../src/register/codec.ts';
 import { SuspectNode } from '../../../../storage-node/core/recovery/suspect-node.ts';
 import { Registers } from '../../../../storage-node/core/registers/acceptor.ts';
 import type { Segment } from '../../../../storage-node/core/segment/segment.ts';
-import { type LeaseRig, NODES, PG_PAGES } from './rig.ts';
+import { type LeaseRig, NODES, PG_PAGES, RESTING_HEARTBEAT_MS } from './rig.ts';
 
 export { runCase } from './rig.ts';
 
@@ -36,10 +36,10 @@ function intercept(rig: LeaseRig, first: LeaseRig['answer']): void {
 }
 
 /** Checks that the log has no lease from the time at which a write quorum may acknowledge the rival. */
-async function expectLeaseToEndFirst(rig: LeaseRig): Promise<void> {
+async function expectLeaseToEndFirst(rig: LeaseRig, withinMs = 700): Promise<void> {
   const isFree = (node: NodeId): boolean =>
     rig.core(node).leases.heldUntilMs(rig.log.volume, RIVAL) <= rig.world.nowMs;
-  for (let ms = 0; ms < 700; ms += 5) {
+  for (let ms = 0; ms < withinMs; ms += 5) {
     await rig.pass(5);
     assert(
       NODES.filter(isFree).length < 4 || !rig.log.status().hasReadLease,
@@ -56,12 +56,18 @@ function silenceMs(rig: LeaseRig): number {
 async function expectRest(rig: LeaseRig): Promise<void> {
   await rig.pass(1_000);
   assert.equal((await rig.measure(2_000)).entries, 0);
-  assert(rig.log.status().hasReadLease && silenceMs(rig) <= 100, 'the resting log is not the primary');
+  const isHeard = silenceMs(rig) <= RESTING_HEARTBEAT_MS;
+  assert(rig.log.status().hasReadLease && isHeard, 'the resting log is not the primary');
+}
+
+/** Has every beat go to all nodes. */
+function keepBeating(rig: LeaseRig): void {
+  void rig.links.heartbeats.whileReopening('other' as never, () => new Promise(() => {}));
 }
 
 /** Ends the log without a release, because one node refuses it. Another volume keeps the sessions going. */
 async function endWithoutRelease(rig: LeaseRig): Promise<void> {
-  void rig.links.heartbeats.whileReopening('other' as never, () => new Promise(() => {}));
+  keepBeating(rig);
   fence(rig, NODES[5] as NodeId);
   await rig.finish(new Promise((resolve) => rig.log.onDeposed(resolve)));
 }
@@ -96,6 +102,8 @@ export const LEASE_CASES: Readonly<Record<string, (rig: LeaseRig) => Promise<voi
   },
 
   async 'a delayed reply renews from the time of its request'(rig) {
+    keepBeating(rig);
+    await rig.pass(300);
     intercept(rig, (node, request) => {
       const reply = rig.deliver(node, request);
       fence(rig, node);
@@ -173,7 +181,8 @@ export const LEASE_CASES: Readonly<Record<string, (rig: LeaseRig) => Promise<voi
       new SuspectNode(new Registers()).begin(rig.core(node), 'its peers remember more');
       return rig.deliver(node, request);
     });
-    await expectLeaseToEndFirst(rig);
+    // A node turns suspect at its next heartbeat, and then waits for a whole term.
+    await expectLeaseToEndFirst(rig, RESTING_HEARTBEAT_MS + 600);
   },
 
   async 'a removed segment supports no lease'(rig) {
@@ -192,7 +201,7 @@ export const LEASE_CASES: Readonly<Record<string, (rig: LeaseRig) => Promise<voi
 
   async 'a resting log learns of its successor within one heartbeat'(rig) {
     fence(rig, FIRST);
-    await rig.pass(110);
+    await rig.pass(RESTING_HEARTBEAT_MS + 10);
     assert(!rig.log.writable, 'the log is still open');
   },
 
@@ -205,7 +214,7 @@ export const LEASE_CASES: Readonly<Record<string, (rig: LeaseRig) => Promise<voi
       pins: [{ name: 'p', point }],
     });
     rig.storage.ask(FIRST, 'reportRetention', { clusterId: rig.links.clusterId, volume, retention });
-    await rig.pass(110);
+    await rig.pass(RESTING_HEARTBEAT_MS + 10);
     assert(!rig.log.writable, 'the log is still open');
   },
 

@@ -31,28 +31,33 @@ function keepBusy(rig: LeaseRig): void {
 }
 
 /** The audit would hide a missing announcement. */
-async function stopAudits(rig: LeaseRig): Promise<void> {
+export async function stopAudits(rig: LeaseRig): Promise<void> {
   for (const node of NODES) Object.assign(rig.core(node).limits, { auditStepMs: Number.POSITIVE_INFINITY });
   await rig.pass(8_000);
 }
 
-async function commitFor(rig: LeaseRig, ms: number): Promise<void> {
+export async function commitFor(rig: LeaseRig, ms: number): Promise<void> {
   for (const untilMs = rig.world.nowMs + ms; rig.world.nowMs < untilMs; await rig.pass(250))
     await rig.commit();
 }
 
-function submit(rig: LeaseRig): Lsn {
+export function submit(rig: LeaseRig): Lsn {
   const body = new Uint8Array(4_096).fill(9);
   return rig.log.submit({ changes: [{ page: 1 as PageNumber, kind: 'image', body }] }).cpl;
 }
 
-function suspects(rig: LeaseRig): NodeId[] {
+export function suspects(rig: LeaseRig): NodeId[] {
   const lines = rig.storage.logs.filter(({ message }) => message.includes('may have lost promised'));
   return [...new Set(lines.map(({ node }) => node))].sort();
 }
 
 function entriesTo(rig: LeaseRig, to: NodeId): number {
   return rig.heartbeats.filter(({ node, request }) => node === to && request.volumes.length > 0).length;
+}
+
+/** Makes the writer one of release 0.10.0, which relays no progress numbers. */
+export function stopRelay(rig: LeaseRig): void {
+  rig.answer = (node, request) => rig.deliver(node, { ...request, relays: false, progress: [] });
 }
 
 /** Rolls disks back by a few commits, of which the peers have had no summary. */
@@ -156,6 +161,7 @@ export const QUIET_CASES: Readonly<Record<string, (rig: LeaseRig) => Promise<voi
     }),
 
   async 'a peer that returns late still exposes an old disk image'(rig) {
+    stopRelay(rig);
     for (const node of FOUR) rig.storage.cut(FIRST, node);
     const image = rig.storage.disk(FIRST).copy();
     await commitFor(rig, 2_000);

@@ -25,6 +25,9 @@ export const NODES = TEST_NODES.map(({ nodeId }) => nodeId);
 export const PG_PAGES = 64;
 const LATENCY_MS = 1;
 const STORAGE_TICK_MS = 100;
+const RESTING_TICK_MS = 1_000;
+/** While all logs rest, each storage node gets a heartbeat at this interval. */
+export const RESTING_HEARTBEAT_MS = 400;
 
 export class LeaseRig {
   readonly world = new World(1);
@@ -154,9 +157,14 @@ export class LeaseRig {
     this.log = this.open(this.takenOver);
   }
 
+  /** Ticks as the driver does, so that work which `needsTick` overlooks is late. */
   #tickStorage(): void {
-    this.storage.nowMs = this.world.nowMs - 1;
-    this.storage.advance(1);
+    const { storage, world } = this;
+    storage.nowMs = world.nowMs;
+    const isSecond = world.nowMs % RESTING_TICK_MS < STORAGE_TICK_MS;
+    for (const node of NODES)
+      if (isSecond || storage.core(node)?.needsTick) storage.inject(node, { kind: 'tick' });
+    storage.pump();
     this.world.after(STORAGE_TICK_MS, null, 'tick', () => this.#tickStorage());
   }
 

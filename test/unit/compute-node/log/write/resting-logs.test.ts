@@ -3,10 +3,16 @@ import { describe, expect, it } from 'vitest';
 import { MAX_WOKEN } from '../../../../../compute-node/cluster/wake-schedule.ts';
 import { type NodeId, type PageNumber, toPgIndex, type VolumeId } from '../../../../../src/log/lsn.ts';
 import { Leases, type Session } from '../../../../../storage-node/core/api/leases.ts';
+import { BEAT_CASES } from '../../../../support/log/lease-cases/beat-cases.ts';
 import { LEASE_CASES } from '../../../../support/log/lease-cases/cases.ts';
-import { LeaseRig, NODES } from '../../../../support/log/lease-cases/rig.ts';
+import { LeaseRig, NODES, RESTING_HEARTBEAT_MS } from '../../../../support/log/lease-cases/rig.ts';
 
 const FIRST = NODES[0] as NodeId;
+const IDLE_PER_S = (NODES.length * 1_000) / RESTING_HEARTBEAT_MS;
+
+describe('beats', () => {
+  it.each(Object.entries(BEAT_CASES))('%s', async (_, run) => run(await LeaseRig.start()));
+});
 
 describe('standing leases', () => {
   it.each(Object.entries(LEASE_CASES))('%s', async (_, run) => run(await LeaseRig.start()));
@@ -36,10 +42,10 @@ describe('a resting log', () => {
     await rig.commit();
     await rig.commit();
     await rig.pass(2_000);
-    expect((await rig.measure(90_000)).messages).toBe(90 * 60);
+    expect((await rig.measure(90_000)).messages).toBe(90 * IDLE_PER_S);
     await rig.pass(25_000);
     expect(rig.core(FIRST).segments.get(rig.log.volume, toPgIndex(0))?.floor).toBe(rig.log.vdl);
-    expect((await rig.measure(70_000)).messages).toBe(70 * 60);
+    expect((await rig.measure(70_000)).messages).toBe(70 * IDLE_PER_S);
   });
 
   it('wakes for a shorter window, and ends at the notice of a drop', async () => {
@@ -47,18 +53,18 @@ describe('a resting log', () => {
     await rig.commit();
     await rig.pass(20_000);
     rig.log.past.noteRetention({ ...rig.takenOver.retention, windowMs: 0 });
-    expect((await rig.measure(2_000)).messages).toBeGreaterThan(2 * 60);
+    expect((await rig.measure(2_000)).messages).toBeGreaterThan(2 * IDLE_PER_S);
     rig.log.past.noteRetention({ ...rig.takenOver.retention, dropped: true });
     expect(rig.log.writable).toBe(false);
   });
 
   it('knows of a disk shortage and of its end, without waking', async () => {
     const rig = await LeaseRig.start();
-    const idle = await rig.measure(1_000);
+    const idle = await rig.measure(2_000);
     const short = { path: '/data', freeBytes: 1, totalBytes: 9, neededBytes: 2 };
     for (const shortage of [short, null]) {
       rig.answer = (node, request) => ({ ...rig.deliver(node, request)!, shortage });
-      expect(await rig.measure(1_000)).toEqual(idle);
+      expect(await rig.measure(2_000)).toEqual(idle);
       expect(rig.log.writable).toBe(shortage === null);
     }
   });
@@ -106,7 +112,7 @@ it('needs the same messages and timers for 10,000 idle logs as for one, and reco
   const leases = grantEverything(rig).get(FIRST) as Leases;
   await rig.pass(1_000);
   const ofOne = await rig.measure(70_000);
-  expect(ofOne).toMatchObject({ messages: 70 * 60, entries: 0 });
+  expect(ofOne).toMatchObject({ messages: 70 * IDLE_PER_S, entries: 0 });
 
   const { takenOver } = rig;
   const installed = NODES.map((nodeId) => ({
@@ -133,7 +139,9 @@ it('needs the same messages and timers for 10,000 idle logs as for one, and reco
     named += entries;
     expect(entries).toBeLessThanOrEqual(MAX_WOKEN);
     // A volume that waits for its turn must not seem to have lost its primary.
-    expect(rig.world.nowMs - leases.primaryOf(logs.at(-1)!.volume)!.atMs).toBeLessThanOrEqual(100);
+    expect(rig.world.nowMs - leases.primaryOf(logs.at(-1)!.volume)!.atMs).toBeLessThanOrEqual(
+      RESTING_HEARTBEAT_MS,
+    );
   }
   expect(named).toBe(10_000);
   expect(await rig.measure(70_000)).toEqual(ofOne);
