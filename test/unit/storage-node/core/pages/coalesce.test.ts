@@ -92,19 +92,26 @@ describe('coalescing', () => {
     }
   });
 
-  test('keeps a page in memory once a read would put many records on an image, in page form or not', () => {
+  test.each([
+    ['keeps a page in memory once a read would put many records on an image, in page form or not', true, 0],
+    ['keeps no page in memory while nothing reads the segment', false, 6],
+  ])('%s', (_, isRead, appliedRecords) => {
     const { cluster, volume, append } = opened({
       limits: { roundAgeMs: 50, chainRecords: 6, cacheFromRecords: 4 },
     });
-    append([volume.write(1 as PageNumber, 1, { image: true })]);
-    for (let i = 0; i < 4; i += 1) append([volume.write(1 as PageNumber, 1)]);
+    const read = (page: number) =>
+      cluster.ask(NODE, 'readPages', volume.readPages([page], { lsn: volume.lastLsn }));
+    const chains = () => cluster.ask(NODE, 'status', { clusterId: TEST_CLUSTER, onlyVolume: '' }).readChains;
+    append([volume.write(1, 1, { image: true }), volume.write(2, 1, { image: true })]);
+    if (isRead) read(2);
+    for (let i = 0; i < 4; i += 1) append([volume.write(1, 1)]);
     // The chain is in page form now, and short enough to need no image.
     cluster.advance(300);
-    append([volume.write(1 as PageNumber, 1), volume.write(1 as PageNumber, 1)]);
+    append([volume.write(1, 1), volume.write(1, 1)]);
     cluster.advance(100);
-    cluster.ask(NODE, 'readPages', volume.readPages([1], { lsn: volume.lastLsn }));
-    const { readChains } = cluster.ask(NODE, 'status', { clusterId: TEST_CLUSTER, onlyVolume: '' });
-    expect(readChains.slice(0, 8)).toEqual([1, 0, 0, 0, 0, 0, 0, 0]);
+    const before = chains();
+    read(1);
+    expect(chains().findIndex((count, records) => count > (before[records] ?? 0))).toBe(appliedRecords);
   });
 
   describe('of pages that change often', () => {
@@ -127,6 +134,8 @@ describe('coalescing', () => {
       append([A, B, C, D].map((page) => volume.write(page, 1, { image: true })));
       const change = (page: PageNumber, rounds: number) => {
         for (let i = 0; i < rounds; i += 1) {
+          // Only a segment with a reader has hot pages, and a real read would change the cache.
+          for (const { chains } of cluster.core(NODE)?.segments.all() ?? []) chains.noteRead();
           append([volume.write(page, 1), volume.write(page, 1)]);
           cluster.advance(200);
         }
