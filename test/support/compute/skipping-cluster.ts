@@ -97,6 +97,8 @@ export class SkippingCluster {
         startBackups,
       }),
     );
+    // Every beat must reach all storage nodes. Otherwise, half of them would take a skip for the primary's silence.
+    void parts.context.links.heartbeats.whileReopening('other' as never, () => new Promise(() => {}));
     return {
       ...parts,
       backups: parts.context.backups as Backups | undefined,

@@ -59,8 +59,6 @@ it('neither visits idle open volumes nor makes calls for them', async () => {
   const costs = async (count: number): Promise<number[]> => {
     const { cluster, node, uncollected } = await written(0);
     new PageEraser(node.context, node.timelines.scheduler);
-    // Every beat must reach all storage nodes. Otherwise, half of them would take a skip for the primary's silence.
-    void node.context.links.heartbeats.whileReopening('other' as never, () => new Promise(() => {}));
     const walks = vi.spyOn(node.volumes, 'opened');
     const calls: number[] = [];
     // On the second day, the volumes have been open for longer than their window.
