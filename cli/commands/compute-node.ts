@@ -8,7 +8,7 @@ import { parseDefaultConsistencies } from '../../compute-node/server/http/consis
 import { LABEL_PATTERN, NEARBY } from '../../compute-node/server/http/routes.ts';
 import { keySourceOf } from '../../src/adapters/encryption/key-source.ts';
 import { governHeapGrowth, limitThreadHeaps, V8_DECIDES } from '../../src/adapters/heap-growth.ts';
-import { COMPUTE_TIERING, optimizeSooner } from '../../src/adapters/tiering.ts';
+import { COMPUTE_TIERING, setTiering } from '../../src/adapters/tiering.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
 import { AWAIT_PARENT, listenForAllEnd, parentMessage } from '../../client/local-cluster/notices.ts';
 import { badRequest } from '../../src/base/errors.ts';
@@ -322,7 +322,7 @@ export async function addComputeNodeCommand(
       limitThreadHeaps();
       const { url, backupUrl, problem, failed, close } = await runComputeNode(config);
       governHeapGrowth(V8_DECIDES);
-      optimizeSooner(COMPUTE_TIERING);
+      setTiering(COMPUTE_TIERING);
       // Of all supervisors, only `up` leaves the override out when it restarts a node.
       const mayExit = !rest.overrideProtection?.length || context.env[AWAIT_PARENT] !== undefined;
       return {

@@ -5,7 +5,7 @@ import { answerStopRequests, notifyParent, STOPPED_NODES } from '../../client/lo
 import { keySourceOf } from '../../src/adapters/encryption/key-source.ts';
 import type { StartProgress } from '../../src/adapters/grpc/starting-server.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
-import { optimizeSooner, STORAGE_TIERING } from '../../src/adapters/tiering.ts';
+import { setTiering, STORAGE_TIERING } from '../../src/adapters/tiering.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 import { scaledDeadlines } from '../../src/base/deadlines.ts';
 import { badRequest } from '../../src/base/errors.ts';
@@ -168,7 +168,7 @@ async function serveOne(
   const { serveWithMetrics } = await import('../process/storage-metrics.ts');
   return serveWithMetrics(settings, own.nodes, [nodeId], async () => {
     const running = await startStorageNode(configOf(own, logger));
-    optimizeSooner(STORAGE_TIERING);
+    setTiering(STORAGE_TIERING);
     await saveIfJoined(own, logger);
     return {
       ready: { ready: true, kind: 'storage-node', nodeId: running.nodeId, address: running.address },
@@ -268,7 +268,7 @@ async function serveSeveral(
   const listed = all.flatMap(({ nodeId, nodes }) => nodes.filter((node) => node.nodeId === nodeId));
   return serveWithMetrics(settings, listed, nodeIds, async () => {
     const host = await begin();
-    optimizeSooner(STORAGE_TIERING);
+    setTiering(STORAGE_TIERING);
     const described = (failed: typeof host.failed) =>
       failed.map(({ nodeId, error }) => ({ nodeId, error: errorBody(error) }));
     answerStopRequests(async ({ stopped }) => {

@@ -1,5 +1,5 @@
 /**
- * Makes V8 compile hot code sooner, in processes that Tidemark owns. A request or a commit runs hundreds of small
+ * Sets how soon V8 compiles hot code, in processes that Tidemark owns. A request or a commit runs hundreds of small
  * functions once each, and by default most of them stay unoptimized for thousands of calls.
  */
 import { setFlagsFromString } from 'node:v8';
@@ -7,6 +7,7 @@ import { setFlagsFromString } from 'node:v8';
 /** V8 keeps its own thresholds for some batches or appends, because an idle process would only compile its heartbeats. */
 export interface Tiering {
   readonly maglevAfterWork: number;
+  readonly maglevCalls: number;
   /** A function gets its threshold for TurboFan when Maglev compiles it, which by default is after 400 calls. */
   readonly turbofanAfterWork: number;
   /** TurboFan takes half a second for the code of a commit, so it must not begin with the first ones. */
@@ -16,16 +17,18 @@ export interface Tiering {
 /** A compute node has so much code that compiling it at once would cost its first pages more than it saves. */
 export const COMPUTE_TIERING: Tiering = {
   maglevAfterWork: 1_000,
+  maglevCalls: 40,
   turbofanAfterWork: 200,
   turbofanCalls: 1_500,
 };
 
 /**
  * The code that runs once for each append finds cold CPU caches, and gains little from TurboFan, which takes a second to compile it.
- * Loops over records reach even this threshold soon, because it counts their iterations too.
+ * Loops over records reach even this threshold soon, because it counts their iterations too. Maglev leaves out the code of ticks.
  */
 export const STORAGE_TIERING: Tiering = {
   maglevAfterWork: 20,
+  maglevCalls: 250,
   turbofanAfterWork: 5,
   turbofanCalls: 30_000,
 };
@@ -44,7 +47,7 @@ export function tieringFlags(tiering: Tiering, v8Version: string): readonly Late
   if (!v8Version.startsWith('14.')) return [];
   return [
     { afterWork: tiering.maglevAfterWork, flag: '--minimum-invocations-after-ic-update=20' },
-    { afterWork: tiering.maglevAfterWork, flag: '--invocation-count-for-maglev=40' },
+    { afterWork: tiering.maglevAfterWork, flag: `--invocation-count-for-maglev=${tiering.maglevCalls}` },
     {
       afterWork: tiering.turbofanAfterWork,
       flag: `--invocation-count-for-turbofan=${tiering.turbofanCalls}`,
@@ -53,7 +56,7 @@ export function tieringFlags(tiering: Tiering, v8Version: string): readonly Late
 }
 
 /** It takes effect through `noteWork`. */
-export function optimizeSooner(tiering: Tiering): void {
+export function setTiering(tiering: Tiering): void {
   pending = tieringFlags(tiering, process.versions.v8).toSorted((a, b) => b.afterWork - a.afterWork);
 }
 

@@ -23,7 +23,8 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
   BAD_NAME: {
     status: 400,
     meaning: 'The volume name is invalid.',
-    advice: 'Use 1 to 63 lower-case letters, digits and hyphens, and none of the reserved names, such as `health`, `metrics` or `v1`.',
+    advice:
+      'Use 1 to 63 lower-case letters, digits and hyphens, and none of the reserved names, such as `health`, `metrics` or `v1`.',
   },
   ARGS_INVALID: {
     status: 400,
