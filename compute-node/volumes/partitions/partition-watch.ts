@@ -140,6 +140,12 @@ export class PartitionWatch {
     return this.#options.directory.metadata.members;
   }
 
+  /** The silent seats that still count as reachable. Only failed requests can decide that, so they get one on every tick. */
+  get #suspects(): readonly NodeId[] {
+    const silent = this.#health.silentFor(TICK_MS);
+    return this.#health.reachable(this.#seats).filter((node) => silent.has(node));
+  }
+
   /** Leaves this node's report at a storage node, and collects the others. */
   async #exchange(node: NodeId): Promise<void> {
     const { links, directory, clock } = this.#options;
@@ -167,6 +173,7 @@ export class PartitionWatch {
     heartbeats.ping(isTroubled ? clients.keys() : this.#health.silentFor(1));
     const isUrgent = isTroubled || newsOf(before) !== newsOf(this.#own);
     if (isUrgent && reports.length > 0) this.#exchangeWithAll();
+    else for (const node of this.#suspects) void this.#exchange(node);
   }
 
   #assess(reports: readonly PeerReport[]): PeerReport {
