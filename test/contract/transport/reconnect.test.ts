@@ -75,12 +75,12 @@ async function rig(
     for (const socket of passed) socket.unpipe().resume();
     return passed.filter((_, index) => index % 2 === 0);
   };
-  const outcome = (timeoutMs = 60_000): Promise<string> =>
+  const outcomeWithin = (timeoutMs: number): Promise<string> =>
     client.call('registerList', { clusterId: '', prefix: '' }, { timeoutMs }).then(
       () => 'ok',
       ({ message }: Error) => message,
     );
-  return { client, ignored, cut, silence, outcome };
+  return { client, ignored, cut, silence, outcomeWithin, outcome: () => outcomeWithin(60_000) };
 }
 
 describe.each([
@@ -97,11 +97,11 @@ describe.each([
   );
 
   it('discards a silent connection after timeouts, if it has only rare pings', async () => {
-    const { silence, outcome } = await rig(tls, [], { target: { onlyCalls: true } });
+    const { silence, outcome, outcomeWithin } = await rig(tls, [], { target: { onlyCalls: true } });
     await expect.poll(outcome).toBe('ok');
     const silenced = silence();
-    expect(await outcome(40)).toContain('no response');
-    await expect.poll(() => outcome(1_000)).toBe('ok');
+    expect(await outcomeWithin(40)).toContain('no response');
+    await expect.poll(() => outcomeWithin(1_000)).toBe('ok');
     await expect.poll(() => silenced.filter(({ closed }) => !closed)).toEqual([]);
   });
 });

@@ -334,7 +334,7 @@ export const QUIET_SEGMENTS: readonly Mutant[] = [
     'train-without-quorum-blocks',
     'A train without a quorum holds up the others only briefly.',
     'gets no quorum',
-    [TRAINS, 'this.#groupCommit.leftMs(waiting, this.#underWay, nowMs)', 'this.#running.length'],
+    [TRAINS, 'this.#groupCommit.leftMs(waiting, this.#crowd, nowMs)', 'this.#running.length'],
     TRAIN_TESTS,
   ),
 ];

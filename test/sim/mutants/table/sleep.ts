@@ -8,7 +8,7 @@ const SUMMARIES = `${CORE}/members/summaries.ts`;
 /** The text before each call of `onChange` in segment.ts. */
 const BEFORE_ON_CHANGE: Readonly<Record<string, string>> = {
   records: 'if (admission.pieces.length === 0) return [];\n    if (!isFromWriter) ',
-  round: 'this.chains.noteRound();\n    ',
+  round: 'this.log.remember(round, forgotten);\n    ',
   promise: 'this.#promised = epoch;\n    ',
   vdl: 'this.#tail = tail;\n    if (!isFromWriter) ',
   orphans: 'this.#orphanedLsn = this.scl;\n    ',
