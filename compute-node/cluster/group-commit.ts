@@ -22,7 +22,7 @@ const LATE_AFTER_LOCK_HOLDS = 2;
 const RARE_FROM_PATIENCES = 4;
 /** The weight of the newest sample in an average. */
 const STEP = 1 / 8;
-/** The fastest message is found anew among this many, because the network may have changed. */
+/** The fastest round trip is measured again after this many messages, because the network may have changed. */
 const QUICKEST_OF = 4_096;
 
 export class GroupCommit {
