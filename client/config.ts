@@ -73,7 +73,7 @@ export interface OpenConfig {
    */
   readonly deadlineFactor?: number;
   /** Works like `--override-protection`. The default is TIDEMARK_OVERRIDE_PROTECTION. */
-  readonly overrideProtection?: readonly ('tokens' | 'backup' | 'encryption')[];
+  readonly overrideProtection?: readonly ('tokens' | `tokens:${number}` | 'backup' | 'encryption')[];
   /** The logger. By default, nothing is logged. */
   readonly logger?: Logger;
 }

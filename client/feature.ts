@@ -3,7 +3,7 @@ import type { ComputeNodeOptions } from '../compute-node/node-options.ts';
 import type { ComputeNode } from '../compute-node/node.ts';
 import type { KeySource } from '../src/adapters/encryption/key-source.ts';
 import type { Feature } from '../src/base/feature.ts';
-import type { ProtectionName } from '../src/register/protections.ts';
+import type { Override } from '../src/register/protections.ts';
 import type { OpenConfig } from './config.ts';
 import type { Client } from './types.ts';
 
@@ -25,7 +25,7 @@ export interface ClientFeature extends Feature {
 export interface NodeStart {
   readonly config: OpenConfig;
   readonly keySource: KeySource | null;
-  readonly overridden: readonly ProtectionName[];
+  readonly overridden: readonly Override[];
   /** The directory of the storage nodes, or null if they run elsewhere. */
   readonly directory: string | null;
   /** False after `reconnect()`. */

@@ -36,7 +36,7 @@ import { badRequest } from '../src/base/errors.ts';
 import { DEFAULT_COMMIT_TIMEOUT_MS, DEFAULT_PG_PAGES, DEFAULT_WINDOW_MS, MIB } from '../src/base/limits.ts';
 import { refuseUnknownOptions } from '../src/base/unknown-names.ts';
 import { refuseMistypedVariables } from '../src/base/variables.ts';
-import { type ProtectionName, parseProtectionNames } from '../src/register/protections.ts';
+import { type Override, parseOverrides } from '../src/register/protections.ts';
 import { type Member, KeptMember } from './kept-member.ts';
 import { formatNodeList, parseNodeList } from '../src/register/node-list.ts';
 import type { ClusterNode } from '../src/register/values.ts';
@@ -189,9 +189,9 @@ function deadlinesIn({ deadlineFactor }: OpenConfig): Deadlines {
   return scaledDeadlines(deadlineFactor ?? Number(process.env.TIDEMARK_DEADLINE_FACTOR || 1));
 }
 
-function overriddenIn({ overrideProtection }: OpenConfig): readonly ProtectionName[] {
+function overriddenIn({ overrideProtection }: OpenConfig): readonly Override[] {
   const list = String(overrideProtection ?? process.env.TIDEMARK_OVERRIDE_PROTECTION ?? '');
-  return list === '' ? [] : parseProtectionNames(list);
+  return list === '' ? [] : parseOverrides(list);
 }
 
 function tlsOptionsOf(given: OpenTls): TlsOptions {

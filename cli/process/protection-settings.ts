@@ -1,5 +1,5 @@
 /** The setting with which an operator ends or weakens a protection that the cluster has recorded. */
-import { parseProtectionNames } from '../../src/register/protections.ts';
+import { parseOverrides } from '../../src/register/protections.ts';
 
 export const PROTECTION_SETTINGS = {
   overrideProtection: {
@@ -7,6 +7,6 @@ export const PROTECTION_SETTINGS = {
     placeholder: 'LIST',
     help: "for one start: tokens, backup or encryption, for which this process's settings replace the cluster's even if they are weaker",
     isRepeatable: true,
-    parse: parseProtectionNames,
+    parse: parseOverrides,
   },
 } as const;

@@ -2,6 +2,7 @@
 import { hash } from 'node:crypto';
 import { resolve } from 'node:path';
 import { containerMemoryBytes } from '../../src/adapters/container-memory.ts';
+import { tokenOverrideIn } from '../../src/register/protections.ts';
 import { setMemoryAllowance } from '../../src/adapters/process-memory.ts';
 import { BUILD_VERSION } from '../../src/adapters/build-info.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -280,7 +281,11 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     partitions = ready.partitions;
     partitions.start();
     if (checksTokens)
-      tokenWatch = new TokenWatch(ready.doctor, !config.overrideProtection?.includes('tokens'), logger);
+      tokenWatch = new TokenWatch(
+        ready.doctor,
+        tokenOverrideIn(config.overrideProtection ?? []) === 0,
+        logger,
+      );
     isReady = true;
     for (const feature of features) feature.onReady?.();
     void warnOfUrl(config, advertiseUrl, urlCheck);

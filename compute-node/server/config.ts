@@ -2,7 +2,7 @@
 import type { KeySource as MasterKeySource } from '../../src/adapters/encryption/key-source.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
-import type { ProtectionName } from '../../src/register/protections.ts';
+import type { Override } from '../../src/register/protections.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import type { ExpectedClaims } from './access/expected-claims.ts';
 import type { DefaultConsistencies } from './http/consistency.ts';
@@ -68,7 +68,7 @@ export interface ComputeNodeConfig extends Omit<EngineSettings, 'backup'>, Expec
   /** See `isLevelRaised` in ComputeNodeOptions. */
   readonly autoUpgrade?: boolean;
   /** The protections for which this node's settings replace what the cluster has recorded. */
-  readonly overrideProtection?: readonly ProtectionName[];
+  readonly overrideProtection?: readonly Override[];
   /** True if the node starts again because it was outdated (run.ts). */
   readonly isRestart?: boolean;
   readonly logger: Logger;

@@ -9,10 +9,16 @@ import { FieldReader } from '../base/field-reader.ts';
 
 export const PROTECTIONS_KEY = 'retention/protections';
 const FORMAT: Format = { what: 'protections', tag: 0x1c, version: 1 };
+/** The number of the last override of tokens. Earlier releases never read it. */
+export const LAST_OVERRIDE_KEY = 'retention/token-override';
+const LAST_OVERRIDE: Format = { what: 'last override', tag: 0x32, version: 1 };
 const MAX_TEXT_CHARS = 65_536;
 
 const PROTECTION_NAMES = ['tokens', 'backup', 'encryption'] as const;
 export type ProtectionName = (typeof PROTECTION_NAMES)[number];
+/** Overrides of tokens are numbered, so that each acts once. The bare name is the first. */
+export type Override = ProtectionName | `tokens:${number}`;
+const NUMBERED = /^tokens:([1-9]\d{0,8})$/;
 
 /** The claims that signed tokens must have. An empty one is not checked. */
 export interface RequiredTokens {
@@ -52,14 +58,37 @@ export interface Protections {
 export const UNPROTECTED: Protections = { tokens: null, backup: null, isEncrypted: false };
 
 /** Parses the value of `--override-protection`. Throws BAD_REQUEST. */
-export function parseProtectionNames(list: string): readonly ProtectionName[] {
+export function parseOverrides(list: string): readonly Override[] {
   return list.split(',').map((given) => {
-    const name = PROTECTION_NAMES.find((known) => known === given.trim());
-    if (name !== undefined) return name;
+    const text = given.trim();
+    if (NUMBERED.test(text) || PROTECTION_NAMES.some((known) => known === text)) return text as Override;
     throw badRequest(`"${given}" is not a protection`, {
       nextStep: `Use one or more of ${PROTECTION_NAMES.join(', ')}, separated by commas.`,
     });
   });
+}
+
+export function protectionOf(override: Override): ProtectionName {
+  return NUMBERED.test(override) ? 'tokens' : (override as ProtectionName);
+}
+
+/** Returns 0 if none of them overrides tokens. */
+export function tokenOverrideIn(overrides: readonly Override[]): number {
+  const numbers = overrides.map((one) => (one === 'tokens' ? 1 : Number(NUMBERED.exec(one)?.[1] ?? 0)));
+  return Math.max(0, ...numbers);
+}
+
+export function encodeLastOverride(number: number): Uint8Array {
+  return encodeEnvelope(LAST_OVERRIDE, [number], softCrc32);
+}
+
+/** Throws CORRUPT or WRONG_FORMAT. */
+export function decodeLastOverride(bytes: Uint8Array | null): number {
+  if (bytes === null) return 0;
+  const fields = new FieldReader(LAST_OVERRIDE.what, openEnvelope(LAST_OVERRIDE, bytes, softCrc32));
+  const number = fields.int('number', 1);
+  fields.end();
+  return number;
 }
 
 export function encodeProtections({ tokens, backup, isEncrypted }: Protections): Uint8Array {

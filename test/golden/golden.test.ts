@@ -29,7 +29,7 @@ import {
 } from './register-cases.ts';
 import { METADATA_CASES } from './metadata-cases.ts';
 import { LINEAGE_CASES } from './lineage-cases.ts';
-import { PROTECTION_CASES } from './protection-cases.ts';
+import { OVERRIDE_CASES, PROTECTION_CASES } from './protection-cases.ts';
 import { level5Cases } from './store-cases.ts';
 import { LEVEL_7_CASES } from './value-file-cases.ts';
 import { TRAIN_CASES } from './train-cases.ts';
@@ -107,7 +107,7 @@ const LEVELS: readonly Level[] = [
     cases: GROUP_CASES,
     frozen: '96dec146caf98318aa590602fe61e5ec592a8131e23d32bca00a8e5c81d6d67a',
   },
-  { folder: 'v13', cases: STAMP_CASES, frozen: null },
+  { folder: 'v13', cases: [...STAMP_CASES, ...OVERRIDE_CASES], frozen: null },
   {
     folder: 'any-level',
     cases: PROTECTION_CASES,

@@ -1,5 +1,11 @@
-/** The golden value of the register of a cluster's protections. It needs no level, since earlier releases never read it. */
-import { decodeProtections, encodeProtections, type Protections } from '../../src/register/protections.ts';
+/** The golden values of the registers of a cluster's protections. They need no level, since earlier releases never read them. */
+import {
+  decodeLastOverride,
+  encodeLastOverride,
+  decodeProtections,
+  encodeProtections,
+  type Protections,
+} from '../../src/register/protections.ts';
 import type { GoldenCase } from './golden-case.ts';
 
 const PROTECTIONS: Protections = {
@@ -21,5 +27,14 @@ export const PROTECTION_CASES: readonly GoldenCase[] = [
     encode: () => encodeProtections(PROTECTIONS),
     decode: decodeProtections,
     value: PROTECTIONS,
+  },
+];
+
+export const OVERRIDE_CASES: readonly GoldenCase[] = [
+  {
+    name: 'register-token-override',
+    encode: () => encodeLastOverride(2),
+    decode: decodeLastOverride,
+    value: 2,
   },
 ];

@@ -25,6 +25,7 @@ import {
   type OwnSettings,
   tokensOf,
 } from './rules.ts';
+import { refuseUsedOverride, useUpOverride } from './token-overrides.ts';
 
 /** A running node follows a change of the record within this time. */
 const REVIEW_MS = 2_000;
@@ -58,16 +59,15 @@ export class ClusterProtections {
     for (;;) {
       const recorded = await readRecord(options.directory);
       const decision = options.isRestart ? follow(recorded, own) : decide(recorded, own);
+      await refuseUsedOverride(options, recorded, decision.record);
       const destination = await destinationOf(decision, options);
       const outcome = await replaceRecord(options.directory, recorded, decision.record);
-      if (outcome !== 'changed meanwhile')
-        return new ClusterProtections(
-          options,
-          decision,
-          destination,
-          outcome === 'recorded' ? null : recorded,
-        );
-      destination?.close();
+      if (outcome === 'changed meanwhile') {
+        destination?.close();
+        continue;
+      }
+      await useUpOverride(options);
+      return new ClusterProtections(options, decision, destination, outcome === 'recorded' ? null : recorded);
     }
   }
 
@@ -94,7 +94,7 @@ export class ClusterProtections {
     if (this.#problem !== null) options.logger.log('warn', this.#problem);
     if (options.overridden?.length && !options.isRestart) {
       options.logger.log('warn', `this start has overridden the cluster's ${options.overridden.join(', ')}`, {
-        nextStep: 'Remove --override-protection now, or it applies to every start.',
+        nextStep: 'Remove --override-protection now, so that no later start repeats it.',
       });
     }
     this.#timer = options.timers.after(0, () => this.#beginReviews());
@@ -165,7 +165,7 @@ export class ClusterProtections {
       backup: isSameBackup(found.backup, recorded.backup),
       encryption: found.isEncrypted === recorded.isEncrypted,
     };
-    return (this.#options.overridden ?? []).filter((name) => isUnchanged[name]);
+    return ownSettingsOf(this.#options).overridden.filter((name) => isUnchanged[name]);
   }
 
   /** A cluster that has no room for the record must still start, so that volumes can be dropped. */

@@ -2,7 +2,7 @@
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { parseLocation } from '../../../src/adapters/object-store/location.ts';
 import type { Timers } from '../../../src/env/env.ts';
-import type { ProtectionName } from '../../../src/register/protections.ts';
+import { type Override, protectionOf } from '../../../src/register/protections.ts';
 import type { ClusterNode } from '../../../src/register/values.ts';
 import type { VolumeDirectory } from '../../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../../cluster/io/registers.ts';
@@ -21,7 +21,7 @@ export interface ProtectionSettings {
   /** Null if the node checks no tokens, and absent if it serves no clients. */
   readonly tokens?: OwnSettings['tokens'];
   /** The protections for which this node's settings replace the record, even if they are weaker. */
-  readonly overridden?: readonly ProtectionName[] | undefined;
+  readonly overridden?: readonly Override[] | undefined;
   /** True if the node starts again because the record has changed. The record then prevails over its settings. */
   readonly isRestart?: boolean;
 }
@@ -48,7 +48,7 @@ export function ownSettingsOf(options: ProtectionsOptions): OwnSettings {
       volumes,
     },
     hasMasterKey: keySource !== null,
-    overridden,
+    overridden: overridden.map(protectionOf),
     home: homeOf(clusterName, all),
     kinshipTo: (recorded) => kinshipOf(homeOf(clusterName, listed), recorded),
   };

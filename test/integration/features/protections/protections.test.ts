@@ -128,6 +128,12 @@ it(
     await program.close();
     expect(real.isRunning('compute-1')).toBe(true);
     await expect(startWith({})).rejects.toThrow(/requires tokens/);
+    await expect(startWith({ TIDEMARK_OVERRIDE_PROTECTION: 'tokens' })).rejects.toThrow(/used up.*tokens:2/s);
+    await real.signal('compute-2', 'SIGTERM');
+    await startWith({ TIDEMARK_OVERRIDE_PROTECTION: 'tokens:2' });
+    expect(await sql('SELECT body FROM secret')).toBe('private');
+    await startWith({ TIDEMARK_AUTH_TOKEN: 'last' });
+    await expect(startWith({ TIDEMARK_OVERRIDE_PROTECTION: 'tokens:2' })).rejects.toThrow(/tokens:3/);
   },
   LIMIT_MS,
 );

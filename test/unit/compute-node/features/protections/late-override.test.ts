@@ -7,6 +7,7 @@ import { TidemarkError } from '../../../../../src/base/errors.ts';
 import {
   decodeProtections,
   encodeProtections,
+  PROTECTIONS_KEY,
   UNPROTECTED,
 } from '../../../../../src/register/protections.ts';
 import { ManualTimers } from '../../../../support/manual-timers.ts';
@@ -16,7 +17,7 @@ const closedFor = (audience: string) => ({ ...UNPROTECTED, tokens: { audience, i
 async function startWhileFull() {
   const storage = { value: encodeProtections(closedFor('old')), isFull: true };
   const registers = {
-    read: async () => storage,
+    read: async (key: string) => (key === PROTECTIONS_KEY ? storage : { value: null }),
     async change(_key: string, _place: unknown, change: (value: Uint8Array) => Uint8Array | null) {
       if (storage.isFull) throw new TidemarkError('NO_QUORUM', 'the storage nodes are full');
       storage.value = change(storage.value) ?? storage.value;
