@@ -34,6 +34,8 @@ export interface VolumeOrigin {
   readonly first?: VolumeId;
   /** Present in a volume that was restored under another name: the first volume of the original's name. */
   readonly copyOf?: VolumeId;
+  /** Present in the copy of a clone from another region: the id of that clone. */
+  readonly remoteClone?: VolumeId;
   /** Present in a volume that existed before it received a restore: when that restore ended. */
   readonly adoptedAtMicros?: number;
   readonly isMasked?: boolean;
@@ -142,7 +144,7 @@ export async function readAncestry(origins: StoredOrigins, volume: VolumeId): Pr
 export interface CloneOrigin {
   /** The volume that was made as a clone, or restored from one or under another name. A deployment keeps it. */
   readonly clone: VolumeId;
-  /** Null if it was restored. */
+  /** Null if it was restored, or copied from another region. */
   readonly parent: VolumeId | null;
 }
 
@@ -165,6 +167,7 @@ async function cloneOriginOf(volume: VolumeId, origins: StoredOrigins): Promise<
   const { original, origin } = await readNameLineage(origins, volume);
   const parent = await origins.readParent(original);
   if (parent === null || parent === original) {
+    if (origin.remoteClone !== undefined) return { clone: origin.remoteClone, parent: null };
     const isRestoredClone = origin.source !== undefined && origin.isMasked !== true;
     return isRestoredClone || origin.copyOf !== undefined ? { clone: original, parent: null } : null;
   }

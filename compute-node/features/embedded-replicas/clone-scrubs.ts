@@ -84,8 +84,9 @@ export class CloneScrubs {
 
   async #scrub({ name, point }: ResolvedPoint, indexes: readonly RawIndex[], mark: VolumeId): Promise<void> {
     const { volumes, logger } = this.#context;
-    const { engine, log } = await volumes.get(name);
+    const { engine, log, mode } = await volumes.get(name);
     if (log.volume !== point.volume) return;
+    if (mode?.kind === 'secondary') throw notScrubbedHere(name);
     await using connection = closing(
       await engine.connect({ readonly: false, isInternal: true, isApplier: true }),
     );
@@ -111,6 +112,14 @@ export class CloneScrubs {
 
 function isMark(value: SqlValue | undefined, mark: VolumeId | null): boolean {
   return value instanceof Uint8Array && Buffer.from(value).toString() === mark;
+}
+
+function notScrubbedHere(name: string): TidemarkError {
+  return new TidemarkError(
+    'WRONG_MODE',
+    `the indexes of the clone '${name}' may have its source's deleted rows, and a secondary region cannot rewrite them`,
+    { nextStep: 'Sync any embedded replica of it once with the primary region, which does that.' },
+  );
 }
 
 function keepsChanging(name: string): TidemarkError {

@@ -6,6 +6,7 @@
  * 1. The pages stay exactly as they are, including the header and those beyond the database's end, because
  *    later records are deltas on those bytes.
  * 2. The new volume has its mode before its name, and its blocks with it, so no client can write to it or evade a block.
+ *    The mode of a clone's copy also hides what the clone hides.
  */
 import { closing, deferred } from '../../../src/base/cleanup.ts';
 import { badRequest, isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
@@ -15,6 +16,7 @@ import { DEFAULT_MODE } from '../../../src/register/mode.ts';
 import { NO_RESTRICTIONS } from '../../../src/register/tenant.ts';
 import type { BulkLoad } from '../../bulk-load/api.ts';
 import { READER_EXPIRY_MS } from '../../log/write/io/floor-keeper.ts';
+import { modeWithOrigin, readCloneOrigin } from '../../timelines/origin.ts';
 import { RetainedState } from '../../timelines/retained-state.ts';
 import { namedOf, readRetention } from '../../cluster/io/volume-registers.ts';
 import type { PageProgress } from './api.ts';
@@ -52,6 +54,7 @@ export async function sendCopy(
     data: dataAt(link, lsn),
   };
   const { manifest } = log.past;
+  const origin = await readCloneOrigin(directory, manifest);
   const header: Header = {
     ...FILLERS.header,
     ...settings,
@@ -62,6 +65,7 @@ export async function sendCopy(
     state: headState(manifest, lsn),
     lal: directory.cluster.constants.lal,
     windowMs: (await readRetention(directory.registers, namedOf(log))).windowMs,
+    ...(origin && { clone: origin.clone }),
     joining,
   };
   const source = await RetainedState.open(context, log, lsn, 'first copy');
@@ -153,7 +157,7 @@ export function nameTaken(name: string, region: string): TidemarkError {
 
 async function beginLoad(context: GlobalContext, name: string, header: Header): Promise<BulkLoad> {
   const { directory, regions, modes, bulkLoader } = context;
-  const { to, from, pair, state, foreignKeys, windowMs, joining } = header;
+  const { to, from, pair, state, foreignKeys, windowMs, clone, joining } = header;
   requireAddressee(regions, to);
   requireAddresses(regions, [from]);
   if (header.lal !== directory.cluster.constants.lal)
@@ -166,10 +170,11 @@ async function beginLoad(context: GlobalContext, name: string, header: Header): 
     length: 0,
   }));
   const first = firstState({ ...roles, pair, phase: 'secondary', anchors });
+  const base = clone === undefined ? DEFAULT_MODE : modeWithOrigin(context, { remoteClone: clone });
   return bulkLoader.open(name, {
     foreignKeys,
     windowMs,
-    mode: modes.withId(modeWith(name, DEFAULT_MODE, first)),
+    mode: modes.withId(modeWith(name, base, first)),
   });
 }
 

@@ -62,6 +62,7 @@ const RESTORED = v.object({
         first: ID,
         source: ID,
         copyOf: ID,
+        remoteClone: ID,
         isMasked: flag,
         isResettable: flag,
         lifetimeMs: count,

@@ -5,7 +5,7 @@
 import * as v from 'valibot';
 import type { State } from '../../../../src/backup/piece.ts';
 import { MAX_WINDOW_MS, PAGE_SIZE_BYTES, VOLUME_NAME_PATTERN } from '../../../../src/base/limits.ts';
-import type { Lsn, PageNumber } from '../../../../src/log/lsn.ts';
+import type { Lsn, PageNumber, VolumeId } from '../../../../src/log/lsn.ts';
 import type { SqlSettings } from '../../../../src/register/settings.ts';
 import type { Tenant } from '../../../../src/register/tenant.ts';
 import type { FromPrimary, PeerChannel, ToPrimary } from '../../../peers/messages.ts';
@@ -148,6 +148,8 @@ export type CopyFrame =
       readonly state: State;
       readonly lal: number;
       readonly windowMs: number;
+      /** Present if the volume has another's deleted rows to hide (`CloneOrigin`). */
+      readonly clone?: VolumeId;
       readonly joining: Succession & Pick<GlobalState, 'copy' | 'roster'> & { readonly data: GlobalLsn };
     })
   | { readonly kind: 'pages'; readonly pages: readonly PageNumber[]; readonly bytes: Uint8Array }
@@ -214,6 +216,11 @@ const page = v.pipe(
 );
 const pages = v.pipe(v.array(page), v.maxLength(DIGEST_PAGES));
 const bytes = v.instance(Uint8Array);
+const volumeId = v.pipe(
+  word,
+  v.nonEmpty(),
+  v.transform((id) => id as VolumeId),
+);
 const tokens = v.nullable(v.object({ identity: v.pipe(word, v.nonEmpty()), generation: count }));
 const tenant = v.object({ tokens, blockReads: v.boolean(), blockWrites: v.boolean(), blockReason: reason });
 const tokenReport = v.object({
@@ -290,6 +297,7 @@ export const COPY_FRAME: v.GenericSchema<unknown, CopyFrame> = v.union([
     state,
     lal: count,
     windowMs: v.pipe(count, v.maxValue(MAX_WINDOW_MS)),
+    clone: v.exactOptional(volumeId),
     joining: v.object({ ...tenure.entries, earlier, copy, roster, data: globalLsn }),
     ...settings,
   }),

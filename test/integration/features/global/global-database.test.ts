@@ -1,6 +1,6 @@
 /** Global databases on two real clusters, with the command and real clients at the second compute nodes. */
 import { execFile } from 'node:child_process';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -8,6 +8,7 @@ import { type Client, createClient } from '@libsql/client';
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished } from 'vitest';
 import type { GlobalStatus } from '../../../../compute-node/features/global/api.ts';
 import { MAIN } from '../../../support/processes/real-cluster.ts';
+import { startReplicaProcess } from '../../../support/clients/replica-process.ts';
 import { TokenMaker } from '../../../support/clients/token-maker.ts';
 import {
   type RegionName,
@@ -341,6 +342,40 @@ it('gives clones, snapshots and exports of a secondary region every acknowledged
   regions.cut();
   const place = /name (fresh@lsn:\d+)/.exec(await exported('compute-1'))?.[1] ?? 'not refused';
   expect(await exported('compute-1', place)).toContain('before the export');
+});
+
+it("hides the deleted rows of a clone's source in a secondary region too", async () => {
+  await admin('us', 'POST', 'volumes', { name: 'template' });
+  await connect('us', 'template').executeMultiple(`CREATE VIRTUAL TABLE note USING fts5(body);
+    INSERT INTO note VALUES ('welcome'); INSERT INTO note VALUES ('zebra'); DELETE FROM note WHERE rowid = 2`);
+  await admin('us', 'POST', 'clones', { name: 'customer', source: 'template' });
+  for (const name of ['template', 'customer']) await admin('us', 'POST', `global/${name}`, { to: 'eu' });
+  const headers = { authorization: `Bearer ${TOKEN}` };
+  const exported = async (name: string) =>
+    (await fetch(`${regions.eu.url('compute-2')}/-/volumes/${name}/database`, { headers })).text();
+  expect(await exported('template')).toContain('ebra');
+  expect(await exported('customer')).toContain('welcome');
+  expect(await exported('customer')).not.toContain('ebra');
+  const eu = connect('eu', 'customer');
+  await expect(eu.execute('SELECT block FROM note_data')).rejects.toThrow(/cannot be read in a clone/);
+
+  const replicas = startReplicaProcess();
+  onTestFinished(() => replicas.stop());
+  const synced = async (region: RegionName) => {
+    const path = join(await mkdtemp(join(folder, 'replica-')), 'replica.db');
+    const config = { url: `file:${path}`, syncUrl: `${regions[region].url('compute-2')}/customer/` };
+    const replica = await replicas.clients.make('createClient', { ...config, authToken: TOKEN });
+    await replica.call('sync');
+    return (await readFile(path, 'latin1')) + (await readFile(`${path}-wal`, 'latin1'));
+  };
+  await expect(synced('eu')).rejects.toThrow(/secondary region cannot rewrite/);
+  await synced('us');
+  expect(await synced('eu')).toContain('welcome');
+  expect(await synced('eu')).not.toContain('ebra');
+
+  await admin('eu', 'POST', 'global/customer/switchover', { to: 'eu' });
+  await expect(eu.execute('SELECT block FROM note_data')).rejects.toThrow(/cannot be read in a clone/);
+  expect(await column(eu, "SELECT rowid FROM note('welcome')")).toEqual([1]);
 });
 
 it('with --max-lag, backtracks to before the copy only after a confirmation', async () => {
