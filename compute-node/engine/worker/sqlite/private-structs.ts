@@ -14,7 +14,6 @@ const OPEN_READWRITE_CREATE = 0x6;
 const CONNECTION_BYTES = 2_048;
 const STATEMENT_BYTES = 320;
 
-export const NO_CHANGES: Changes = { last: 0n, total: 0n };
 const INTEGER_BYTES = 8;
 /** The row counts of the two probe statements. */
 const FIRST_ROWS = 3;

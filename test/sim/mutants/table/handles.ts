@@ -56,9 +56,22 @@ export const HANDLE_MUTANTS: readonly Mutant[] = [
     name: 'stored-rowid-is-zero',
     rule: 'Stored SQL cannot read a last rowid that no insert has set.',
     arena: 'tests',
-    hint: { file: 'test/unit/compute-node/engine/last-rowid.test.ts', title: 'has not inserted' },
+    hint: { file: 'test/unit/compute-node/engine/last-write.test.ts', title: 'has not inserted' },
     edits: [
       { file: HANDLE, find: 'memory?.lastInsertRowid ?? NO_ROWID', replace: 'memory?.lastInsertRowid ?? 0n' },
+    ],
+  },
+  {
+    name: 'stored-changes-are-zero',
+    rule: 'Stored SQL cannot read a number of changes that no write has set.',
+    arena: 'tests',
+    hint: { file: 'test/unit/compute-node/engine/last-write.test.ts', title: 'only after a write' },
+    edits: [
+      {
+        file: HANDLE,
+        find: 'memory?.changes ?? NO_CHANGES',
+        replace: 'memory?.changes ?? { last: 0n, total: 0n }',
+      },
     ],
   },
   {
