@@ -20,8 +20,12 @@ interface Written {
   readonly sizeBytes: number;
 }
 
+export function rowsIn(bytes: number): number {
+  return Math.ceil(bytes / ROW_BYTES);
+}
+
 export function writeTable(path: string, table: string, bytes: number): Written {
-  const rows = Math.ceil(bytes / ROW_BYTES);
+  const rows = rowsIn(bytes);
   const db = openPlain(path);
   db.exec(`PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF;
     CREATE TABLE ${table} (id INTEGER PRIMARY KEY, v TEXT NOT NULL);

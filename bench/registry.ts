@@ -5,6 +5,7 @@ import type { BenchFeature } from './feature.ts';
 import type { Suite } from './suite.ts';
 import { applications } from './suites/applications.ts';
 import { bulk } from './suites/bulk.ts';
+import { design } from './suites/design.ts';
 import { failover } from './suites/failover.ts';
 import { keyValue } from './suites/key-value.ts';
 import { micro } from './suites/micro.ts';
@@ -34,6 +35,7 @@ const OWN_SUITES: readonly Suite[] = [
   spread,
   bulk,
   timeline,
+  design,
   failover,
   readReplicas,
   keyValue,

@@ -38,10 +38,10 @@ export class PostgresConnection {
   }
 
   /** Without `isPreparing`, the server parses and describes each statement every time, as it does for ORMs. */
-  static async open(port: number, isPreparing = true): Promise<PostgresConnection> {
+  static async open(port: number, isPreparing = true, database = 'postgres'): Promise<PostgresConnection> {
     const socket = connect(port, '127.0.0.1');
     const connection = new PostgresConnection(socket, isPreparing);
-    const words = Buffer.from('user\0bench\0database\0postgres\0\0');
+    const words = Buffer.from(`user\0bench\0database\0${database}\0\0`);
     const head = Buffer.alloc(8);
     head.writeInt32BE(8 + words.length, 0);
     head.writeInt32BE(PROTOCOL_3, 4);

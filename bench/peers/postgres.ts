@@ -3,31 +3,25 @@
  * machine. A commit is acknowledged when the primary and three standbys have it on disk (`ANY 3`), which
  * makes four durable copies of six. It uses PostgreSQL's own programs, on loopback, in a temporary directory.
  */
-import { execFile, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { appendFileSync, chownSync, existsSync, mkdtempSync, readdirSync } from 'node:fs';
+import { appendFileSync, mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { promisify } from 'node:util';
 import { freePorts } from '../../client/local-cluster/ports.ts';
 import { PostgresConnection, PostgresError } from '../drivers/postgres.ts';
 import type { SuiteContext, SuiteScope } from '../suite.ts';
 import type { Arg, Mode, Row, SqlClient, SqlRunner, SqlStatement, SqlWay } from '../ways/way.ts';
 import type { Delays } from '../zones/delays.ts';
-import { endWithBenchmark, removeWithBenchmark } from './left-behind.ts';
-import { findUser, install, type User } from './system.ts';
+import { removeWithBenchmark } from './left-behind.ts';
+import { PostgresPrograms, READY_TIMEOUT_MS, type Server } from './postgres-programs.ts';
+import { install } from './system.ts';
 
 /** This is PostgreSQL's default. */
 export const SHARED_BUFFERS_MIB = 128;
 const STANDBYS = 5;
 const SYNCED_STANDBYS = 3;
-const PROGRAMS = '/usr/lib/postgresql';
-const READY_TIMEOUT_MS = 60_000;
 /** Retryable errors: serialization failure, deadlock, and a row reinserted between a DELETE and an INSERT. */
 const CONFLICTS: ReadonlySet<string> = new Set(['40001', '40P01', '23505']);
-
-const run = promisify(execFile);
 
 /** All standbys but the first `nearStandbys` reach the primary with a delay. */
 export interface ReplicationRoute {
@@ -35,7 +29,9 @@ export interface ReplicationRoute {
   readonly nearStandbys: number;
 }
 
-interface PostgresWay extends SqlWay {
+export interface PostgresWay extends SqlWay {
+  readonly programs: PostgresPrograms;
+  readonly primary: Server;
   readonly port: number;
   /** The primary and then the standbys, each of which has child processes. */
   readonly pids: readonly number[];
@@ -52,15 +48,16 @@ export async function postgresWay(
   route?: ReplicationRoute,
   cacheMib: number = SHARED_BUFFERS_MIB,
 ): Promise<PostgresWay | null> {
-  if (context.peers === 'install' && programs() === null) await install(['postgresql'], context.say);
-  const folder = programs();
-  if (folder === null) {
+  if (context.peers === 'install' && PostgresPrograms.find() === null)
+    await install(['postgresql'], context.say);
+  const programs = PostgresPrograms.find();
+  if (programs === null) {
     context.say('Skipping PostgreSQL, which is not installed (--peers install installs it).');
     return null;
   }
   const start = (): Promise<readonly Server[]> => {
     context.say(`Starting PostgreSQL and ${STANDBYS} standbys…`);
-    return startServers(folder, context, cacheMib, route);
+    return startServers(programs, context, cacheMib, route);
   };
   const isShared = route === undefined && cacheMib === SHARED_BUFFERS_MIB;
   const servers = await (isShared ? context.keep('PostgreSQL', start) : start());
@@ -68,6 +65,8 @@ export async function postgresWay(
     new PostgresClient(await PostgresConnection.open(servers[index]!.port));
   return {
     name: 'PostgreSQL',
+    programs,
+    primary: servers[0]!,
     port: servers[0]!.port,
     pids: servers.map(({ pid }) => pid),
     connect: connectTo(0),
@@ -76,28 +75,19 @@ export async function postgresWay(
   };
 }
 
-/** Returns the program directory of the newest installed version, or null. */
-function programs(): string | null {
-  if (!existsSync(PROGRAMS)) return null;
-  const versions = readdirSync(PROGRAMS).sort((a, b) => Number(b) - Number(a));
-  const found = versions.map((version) => join(PROGRAMS, version, 'bin'));
-  return found.find((folder) => existsSync(join(folder, 'postgres'))) ?? null;
-}
-
 /** Returns the primary, and then the standbys. */
 async function startServers(
-  folder: string,
+  programs: PostgresPrograms,
   context: SuiteScope,
   cacheMib: number,
   route?: ReplicationRoute,
 ): Promise<readonly Server[]> {
-  const user = findUser('postgres');
   const directory = mkdtempSync(join(tmpdir(), 'tidemark-bench-postgres-'));
   context.closeLater(removeWithBenchmark(directory));
-  if (user !== null) chownSync(directory, user.uid, user.gid);
+  programs.own(directory);
   const names = Array.from({ length: STANDBYS }, (_, i) => `s${i + 1}`);
   const primary = join(directory, 'primary');
-  await call(folder, user, 'initdb', ['--pgdata', primary, '--username=bench', '--auth=trust', '--no-sync']);
+  await programs.call('initdb', ['--pgdata', primary, '--username=bench', '--auth=trust', '--no-sync']);
   const ports = await freePorts('127.0.0.1', 1 + STANDBYS, new Set());
   const port = ports[0]!;
   appendFileSync(
@@ -113,12 +103,12 @@ async function startServers(
       'synchronous_commit = local',
     ]),
   );
-  const servers = [await startServer(folder, user, primary, port, context)];
+  const servers = [await programs.start(primary, port, context)];
   const [delayedPort = port] = (await route?.delays.before([port], context)) ?? [];
   for (const [index, name] of names.entries()) {
     const primaryPort = index < (route?.nearStandbys ?? 0) ? port : delayedPort;
     const data = join(directory, name);
-    await call(folder, user, 'pg_basebackup', [
+    await programs.call('pg_basebackup', [
       `--dbname=host=127.0.0.1 port=${primaryPort} user=bench application_name=${name}`,
       `--pgdata=${data}`,
       '--checkpoint=fast',
@@ -130,7 +120,7 @@ async function startServers(
       join(data, 'postgresql.conf'),
       settings(directory, standbyPort, [`cluster_name = '${name}'`]),
     );
-    servers.push(await startServer(folder, user, data, standbyPort, context));
+    servers.push(await programs.start(data, standbyPort, context));
   }
   const admin = await PostgresConnection.open(port);
   await admin.execute([{ sql: 'ALTER SYSTEM SET synchronous_commit = on', args: [] }]);
@@ -159,43 +149,6 @@ async function untilStreaming(admin: PostgresConnection): Promise<void> {
     if (performance.now() > deadlineMs) throw new Error("PostgreSQL's standbys did not start in time");
     await sleep(100);
   }
-}
-
-interface Server {
-  readonly pid: number;
-  readonly port: number;
-}
-
-/** Resolves when the server accepts connections. It stops when its context ends. */
-async function startServer(
-  folder: string,
-  user: User | null,
-  data: string,
-  port: number,
-  context: SuiteScope,
-): Promise<Server> {
-  const child = spawn(join(folder, 'postgres'), ['-D', data], { stdio: 'ignore', ...user });
-  const gone = once(child, 'exit');
-  endWithBenchmark(child);
-  context.closeLater(async () => {
-    // SIGINT requests a fast shutdown. The clients have already disconnected.
-    child.kill('SIGINT');
-    await gone;
-  });
-  for (const deadlineMs = performance.now() + READY_TIMEOUT_MS; ; await sleep(100)) {
-    if (child.exitCode !== null)
-      throw new Error(`PostgreSQL exited with code ${child.exitCode} during startup`);
-    try {
-      (await PostgresConnection.open(port)).close();
-      return { pid: child.pid!, port };
-    } catch (error) {
-      if (performance.now() > deadlineMs) throw error;
-    }
-  }
-}
-
-async function call(folder: string, user: User | null, name: string, args: readonly string[]): Promise<void> {
-  await run(join(folder, name), [...args], { cwd: tmpdir(), ...user });
 }
 
 class PostgresClient implements SqlClient {
