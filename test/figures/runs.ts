@@ -15,6 +15,11 @@ export const RUNS = {
   scan: ['--cases', 'statements', '--seconds', '0.6', '--warm-up', '0.2', '--rounds', '5'],
   spread: ['--quick'],
   'quorum-3': [],
+  design: [],
+  bulk: ['--cases', 'history,restart,scan,refill,rewrite'],
+  failover: ['--quick'],
+  proxy: ['--quick'],
+  overload: ['--storage-processes', '1'],
 } as const satisfies Record<string, readonly string[]>;
 
 export type RunName = keyof typeof RUNS;
