@@ -9,7 +9,7 @@
 # ports are published on 127.0.0.1 only. docker-compose.yml explains the other settings.
 
 x-process: &process
-  image: tidemark:${TIDEMARK_VERSION:-0.10.0}
+  image: tidemark:${TIDEMARK_VERSION:-0.11.0}
   build: .
   restart: unless-stopped
   init: true
@@ -62,7 +62,7 @@ x-eu-nodes: &eu-nodes az1-a=az1@eu-az1-a:7100,az1-b=az1@eu-az1-b:7100,az2-a=az2@
 services:
   # Runs once before the other services.
   certs:
-    image: tidemark:${TIDEMARK_VERSION:-0.10.0}
+    image: tidemark:${TIDEMARK_VERSION:-0.11.0}
     build: .
     command: ["certs", "create", "--if-needed", "--dir=/certs", "--ca-key=/data/ca.key", "--days=3650", "--host=us,eu"]
     volumes: ["certs:/certs", "ca-key:/data"]

@@ -27,7 +27,7 @@
 # Ports are published on 127.0.0.1 only, and need no token until .env sets one. Settings: see .env.example.
 
 x-storage-node: &storage-node
-  image: tidemark:${TIDEMARK_VERSION:-0.10.0}
+  image: tidemark:${TIDEMARK_VERSION:-0.11.0}
   build: .
   command: ["storage-node"]
   restart: unless-stopped
@@ -76,7 +76,7 @@ x-spare-environment: &spare-environment
 services:
   # Runs once before the other services. No other container sees the CA's key. The certificate lasts ten years, because only this service renews it.
   certs:
-    image: tidemark:${TIDEMARK_VERSION:-0.10.0}
+    image: tidemark:${TIDEMARK_VERSION:-0.11.0}
     build: .
     command: ["certs", "create", "--if-needed", "--dir=/certs", "--ca-key=/data/ca.key", "--days=3650", "--host=compute,compute-2,${TIDEMARK_TLS_HOSTS:-}"]
     volumes: ["certs:/certs", "ca-key:/data"]
@@ -130,7 +130,7 @@ services:
     networks: [az3, backbone]
 
   compute: &compute-node
-    image: tidemark:${TIDEMARK_VERSION:-0.10.0}
+    image: tidemark:${TIDEMARK_VERSION:-0.11.0}
     build: .
     command: ["compute-node"]
     restart: unless-stopped
@@ -203,7 +203,7 @@ services:
     volumes: ["certs:/certs:ro", *secrets, "backups:/backups", "scratch:/scratch", "audit-2:/audit"]
 
   shell:
-    image: tidemark:${TIDEMARK_VERSION:-0.10.0}
+    image: tidemark:${TIDEMARK_VERSION:-0.11.0}
     command: ["sql", "https://compute:8080"]
     environment:
       TIDEMARK_AUTH_TOKEN: ${TIDEMARK_AUTH_TOKEN:-}

@@ -6,11 +6,11 @@
  */
 
 /**
- * Every process begins at this level, and a peer must support it. It is the highest level of the previous release. The
+ * Every process begins at this level, and a peer must support it. So does every process of the previous release. The
  * data of every lower level still opens.
  */
 export const OLDEST_PEER_LEVEL: number = 11;
-/** The level of the formats that this release adds. */
+/** The level of the formats that release 0.10.0 has added. */
 export const NEW_FORMATS_LEVEL: number = 12;
 /** The level from which compute nodes run the newest SQLite (compute-node/engine/wasm/sqlite-builds.ts). */
 export const NEWEST_SQLITE_LEVEL: number = 13;

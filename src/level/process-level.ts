@@ -75,7 +75,7 @@ export class ProcessLevel implements StreamPeer {
     return this.#inForce;
   }
 
-  /** True once no process of the previous release can be part of the cluster. */
+  /** True once no process of release 0.9.0 can be part of the cluster. */
   get hasNewFormats(): boolean {
     return this.#inForce >= NEW_FORMATS_LEVEL;
   }

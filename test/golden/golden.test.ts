@@ -107,7 +107,11 @@ const LEVELS: readonly Level[] = [
     cases: GROUP_CASES,
     frozen: '96dec146caf98318aa590602fe61e5ec592a8131e23d32bca00a8e5c81d6d67a',
   },
-  { folder: 'v13', cases: [...STAMP_CASES, ...OVERRIDE_CASES], frozen: null },
+  {
+    folder: 'v13',
+    cases: [...STAMP_CASES, ...OVERRIDE_CASES],
+    frozen: '9b69b19f20418ee3f502cf7b8a254a1944ed04a03e776a4fb0455e9eaa15e596',
+  },
   {
     folder: 'any-level',
     cases: PROTECTION_CASES,

@@ -14,6 +14,7 @@ const RELEASES: readonly string[] = [
   'eighth-release', // 0.8.0
   'ninth-release', // 0.9.0
   'tenth-release', // 0.10.0
+  'eleventh-release', // 0.11.0
 ];
 
 export type Age = 'newest' | 'earlier';
