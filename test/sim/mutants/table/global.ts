@@ -34,7 +34,7 @@ export const GLOBAL_MUTANTS: readonly Mutant[] = [
     'copy-without-mode',
     'The first copy has its mode before its name, so no client can write to it.',
     SWITCHOVERS,
-    edit('first-copy.ts', 'mode: modes.withId(modeWith(name, DEFAULT_MODE, first)),', ''),
+    edit('first-copy.ts', 'mode: modes.withId(modeWith(name, base, first)),', ''),
   ),
   mutant(
     'opening-without-anchor',

@@ -38,7 +38,7 @@ const LOOKS = [
 ] as const;
 
 const HABITS: readonly (readonly [string, ...string[]])[] = [
-  ['changes rows', 'INSERT INTO t VALUES (1), (2), (3)', 'DELETE FROM t'],
+  ['changes rows', 'INSERT INTO log VALUES (1), (2), (3)', 'DELETE FROM log'],
   ['queries confidential data', "SELECT * FROM t WHERE a = 'confidential'"],
   ['makes a temporary table', 'CREATE TEMP TABLE mine (a)'],
   ['… from rows', 'CREATE TEMP TABLE mine AS SELECT * FROM t'],
@@ -118,7 +118,7 @@ describe('the next client', () => {
 
   it('sees nothing of a client that used the same stream before', () => {
     const client = h.connect();
-    h.ok(client, 'INSERT INTO t VALUES (1), (2)', 'PRAGMA busy_timeout = 7', 'PRAGMA foreign_keys = OFF');
+    h.ok(client, 'INSERT INTO log VALUES (1), (2)', 'PRAGMA busy_timeout = 7', 'PRAGMA foreign_keys = OFF');
     h.core.accept({
       kind: 'resume',
       connection: client,
@@ -136,9 +136,9 @@ describe('the next client', () => {
     const client = h.connect();
     const version = (): SqlValue | undefined => h.rows(client, 'PRAGMA data_version')[0]?.[0];
     const before = version();
-    h.ok(client, 'INSERT INTO t VALUES (1)');
+    h.ok(client, 'INSERT INTO log VALUES (1)');
     expect(version()).toBe(before);
-    h.ok(owner, 'INSERT INTO t VALUES (2)');
+    h.ok(owner, 'INSERT INTO log VALUES (2)');
     const after = version();
     expect(after).not.toBe(before);
     expect(h.rows(client, 'PRAGMA main.data_version')).toEqual([[after]]);
