@@ -11,11 +11,12 @@ import { closing, deferred } from '../../../../src/base/cleanup.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { MIB } from '../../../../src/base/limits.ts';
 import type { CurrentState, PageUpdate } from '../api.ts';
+import { VolumeHeld } from '../../../cluster/io/primary-survey.ts';
 import { drained } from '../../../server/admin/http.ts';
 import { MalformedError } from '../../../server/hrana/protocol-error.ts';
 import type { MessageReader } from '../../../server/hrana/protobuf/reader.ts';
 import { EMPTY, MessageWriter } from '../../../server/hrana/protobuf/writer.ts';
-import { type ReplicaCall, requireCurrentState, servedByPrimary } from './call.ts';
+import { proxyTo, type ReplicaCall, requireCurrentState, servedByPrimary } from './call.ts';
 import { encodeFrames, FRAME_HEADS, framesLength, logIdOf } from './frames.ts';
 import { GRPC_WEB_TYPE, OK_TRAILER, prefix, replyMessage, replyPrecondition } from './grpc-web.ts';
 
@@ -35,8 +36,8 @@ export async function handleFrames(call: ReplicaCall, form: keyof typeof FRAME_H
   const { context, name, request, response } = call;
   const position = readPosition(call.message);
   requireCurrentState(call);
-  if (await servedByPrimary(call)) return;
-  const state = await call.source.currentState(name);
+  const state = await stateUnlessProxied(call);
+  if (state === null) return;
   const token = request.headers['x-session-token'];
   if (token !== undefined && token !== logIdOf(state.volume)) return replyPrecondition(response, 'NO_HELLO');
   // A snapshot always has a frame, which commits it.
@@ -56,6 +57,19 @@ export async function handleFrames(call: ReplicaCall, form: keyof typeof FRAME_H
     outcome: 'ok',
   });
   await sendFrames(call, state, update, form);
+}
+
+/** A primary that was too slow to be found may turn up when a clone's indexes must be scrubbed, which only it can do. */
+async function stateUnlessProxied(call: ReplicaCall): Promise<CurrentState | null> {
+  if (await servedByPrimary(call)) return null;
+  try {
+    return await call.source.currentState(call.name);
+  } catch (error) {
+    if (!(error instanceof VolumeHeld) || call.caller.isProxied) throw error;
+    const { computeId: incarnation, url } = error.primary;
+    if ((await proxyTo({ incarnation, url }, call)) !== null) throw error;
+    return null;
+  }
 }
 
 /** Returns the position that the replica has reached, or null if it is new. */
