@@ -15,7 +15,7 @@ export const RUNS = {
   scan: ['--cases', 'statements', '--seconds', '0.6', '--warm-up', '0.2', '--rounds', '5'],
   spread: ['--quick'],
   'quorum-3': [],
-  design: [],
+  design: ['--quick', '--megabytes', '300'],
   bulk: ['--cases', 'history,restart,scan,refill,rewrite'],
   failover: ['--quick'],
   proxy: ['--quick'],
