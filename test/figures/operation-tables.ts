@@ -1,5 +1,4 @@
 /** Makes the tables of clones, backtracks, failovers and the other operations. */
-import { median } from '../../bench/contest.ts';
 import type { DesignResult } from '../../bench/suites/design.ts';
 import { commandOf, resultsOf } from './runs.ts';
 import { originOf, required, table, tableOf, text } from './format.ts';
@@ -38,13 +37,8 @@ export function failoverTable(): string {
   const [pauses = {}] = Object.values(resultsOf<Record<string, Record<string, number[]>>>('failover'));
   return tableOf(
     'failover',
-    ['event', 'runs', 'median pause', 'longest pause'],
-    Object.entries(pauses).map(([event, ms]) => [
-      event,
-      String(ms.length),
-      timeText(median(ms)),
-      timeText(Math.max(...ms)),
-    ]),
+    ['event', 'runs', 'longest pause'],
+    Object.entries(pauses).map(([event, ms]) => [event, String(ms.length), timeText(Math.max(...ms))]),
   );
 }
 
