@@ -9,7 +9,7 @@ import { within } from '../../../src/adapters/within.ts';
 import { deadlinesOf } from '../../../src/base/deadlines.ts';
 import { isTidemarkError, type TidemarkError } from '../../../src/base/errors.ts';
 import type { Timer } from '../../../src/env/env.ts';
-import type { ProtectionName, Protections, RecordedBackup } from '../../../src/register/protections.ts';
+import type { Protections, RecordedBackup } from '../../../src/register/protections.ts';
 import { isStoragePlain } from '../../cluster/io/status/storage-encryption.ts';
 import type { BackupDestination } from '../backup/destination.ts';
 import { ProtectionNotes } from './notes.ts';
@@ -48,6 +48,7 @@ export class ClusterProtections {
   #followed: Protections | null = null;
   /** The record that the start found, for as long as this node has failed to replace it. */
   #unreplaced: Protections | null;
+  #isOverrideUsedUp: boolean;
   #problem: string | null;
   #reviews = 0;
   #timer: Timer | null = null;
@@ -66,8 +67,9 @@ export class ClusterProtections {
         destination?.close();
         continue;
       }
-      await useUpOverride(options);
-      return new ClusterProtections(options, decision, destination, outcome === 'recorded' ? null : recorded);
+      const isOverrideUsedUp = await useUpOverride(options);
+      const unreplaced = outcome === 'recorded' ? null : recorded;
+      return new ClusterProtections(options, decision, destination, { unreplaced, isOverrideUsedUp });
     }
   }
 
@@ -75,9 +77,10 @@ export class ClusterProtections {
     options: ProtectionsOptions,
     decision: Decision,
     destination: BackupDestination | null,
-    unreplaced: Protections | null,
+    start: { readonly unreplaced: Protections | null; readonly isOverrideUsedUp: boolean },
   ) {
-    this.#unreplaced = unreplaced;
+    this.#unreplaced = start.unreplaced;
+    this.#isOverrideUsedUp = start.isOverrideUsedUp;
     this.#options = options;
     this.destination = destination;
     this.#backup = decision.backup;
@@ -134,8 +137,9 @@ export class ClusterProtections {
 
   async #review(): Promise<void> {
     const { directory, tokens, logger } = this.#options;
+    this.#isOverrideUsedUp ||= await useUpOverride(this.#options);
     const recorded = await readRecord(directory);
-    const own = { ...ownSettingsOf(this.#options), overridden: this.#awaitedOverrides(recorded) };
+    const own = this.#withAwaitedOverrides(ownSettingsOf(this.#options), recorded);
     if (tokens === null && recorded.tokens !== null && !own.overridden.includes('tokens'))
       return this.#outdating.resolve(errorOf(() => tokensOf(recorded.tokens, tokens)));
     if (!this.#isRecorded) return this.#recordLate(recorded, own);
@@ -157,15 +161,15 @@ export class ClusterProtections {
   }
 
   /** An override that is not recorded yet holds only against the protection that the start found. */
-  #awaitedOverrides(recorded: Protections): readonly ProtectionName[] {
+  #withAwaitedOverrides(own: OwnSettings, recorded: Protections): OwnSettings {
     const found = this.#unreplaced;
-    if (found === null) return [];
+    if (found === null) return { ...own, overridden: [] };
     const isUnchanged = {
       tokens: isDeepStrictEqual(found.tokens, recorded.tokens),
       backup: isSameBackup(found.backup, recorded.backup),
       encryption: found.isEncrypted === recorded.isEncrypted,
     };
-    return ownSettingsOf(this.#options).overridden.filter((name) => isUnchanged[name]);
+    return { ...own, overridden: own.overridden.filter((name) => isUnchanged[name]) };
   }
 
   /** A cluster that has no room for the record must still start, so that volumes can be dropped. */

@@ -13,7 +13,7 @@ import {
 } from '../../../src/register/protections.ts';
 import type { ProtectionsOptions } from './own-settings.ts';
 
-type Start = Pick<ProtectionsOptions, 'directory' | 'overridden' | 'logger'>;
+type Start = Pick<ProtectionsOptions, 'directory' | 'overridden'>;
 
 /** Rejects with BAD_REQUEST if the start would weaken the tokens with an override that an earlier start has had. */
 export async function refuseUsedOverride(
@@ -30,18 +30,22 @@ export async function refuseUsedOverride(
   });
 }
 
-/** A start uses up its override even if that has changed nothing, because its supervisor still has the flag. */
-export async function useUpOverride({ directory, overridden = [], logger }: Start): Promise<void> {
+/**
+ * A start uses up its override even if that has changed nothing, because its supervisor still has the flag. Returns false
+ * if the storage nodes could not record that.
+ */
+export async function useUpOverride({ directory, overridden = [] }: Start): Promise<boolean> {
   const number = tokenOverrideIn(overridden);
-  if (number === 0) return;
+  if (number === 0) return true;
   try {
     await directory.registers.change(LAST_OVERRIDE_KEY, directory.metadata, (bytes) =>
       decodeLastOverride(bytes) < number ? encodeLastOverride(number) : null,
     );
+    return true;
   } catch (error) {
     // A cluster that has no room must still start, so that volumes can be dropped.
     if (!isTidemarkError(error)) throw error;
-    logger.log('warn', 'could not record that this start has used its override', { error });
+    return false;
   }
 }
 

@@ -29,6 +29,28 @@ export const PROTECTION_MUTANTS: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'override-acts-twice',
+    rule: 'An override of tokens that an earlier start has had is refused.',
+    arena: 'tests',
+    hint: { file: `test/unit/${FOLDER}/late-override.test.ts`, title: 'not repeated by a supervisor' },
+    edits: [
+      { file: `${FOLDER}/token-overrides.ts`, find: '(overridden) > last', replace: '(overridden) >= last' },
+    ],
+  },
+  {
+    name: 'late-override-stays-unused',
+    rule: 'A node uses up its override as soon as the storage nodes can record that.',
+    arena: 'tests',
+    hint: { file: `test/unit/${FOLDER}/late-override.test.ts`, title: 'not repeated by a supervisor' },
+    edits: [
+      {
+        file: `${FOLDER}/cluster-protections.ts`,
+        find: 'this.#isOverrideUsedUp ||= await useUpOverride(this.#options);',
+        replace: '',
+      },
+    ],
+  },
   mutant(
     'restart-ends-the-backup',
     "A compute node without a store uses the cluster's.",

@@ -14,21 +14,28 @@ import { ManualTimers } from '../../../../support/manual-timers.ts';
 
 const closedFor = (audience: string) => ({ ...UNPROTECTED, tokens: { audience, issuer: '' } });
 
-async function startWhileFull() {
-  const storage = { value: encodeProtections(closedFor('old')), isFull: true };
-  const registers = {
-    read: async (key: string) => (key === PROTECTIONS_KEY ? storage : { value: null }),
-    async change(_key: string, _place: unknown, change: (value: Uint8Array) => Uint8Array | null) {
+function fullStorage() {
+  const values = new Map([[PROTECTIONS_KEY, encodeProtections(closedFor('old'))]]);
+  const storage = {
+    isFull: true,
+    values,
+    read: async (key: string) => ({ value: values.get(key) ?? null }),
+    async change(key: string, _place: unknown, change: (value: Uint8Array | null) => Uint8Array | null) {
       if (storage.isFull) throw new TidemarkError('NO_QUORUM', 'the storage nodes are full');
-      storage.value = change(storage.value) ?? storage.value;
-      return { content: storage };
+      const changed = change(values.get(key) ?? null);
+      if (changed !== null) values.set(key, changed);
+      return { content: await storage.read(key) };
     },
   };
+  return storage;
+}
+
+async function startOn(storage: ReturnType<typeof fullStorage>) {
   const timers = new ManualTimers();
   const protections = await ClusterProtections.settle({
     tokens: null,
     overridden: ['tokens'],
-    directory: { registers, cluster: { nodes: [] } },
+    directory: { registers: storage, cluster: { nodes: [] } },
     nodes: [],
     timers,
     logger: silentLogger,
@@ -38,20 +45,34 @@ async function startWhileFull() {
   async function reviewWithRoom() {
     storage.isFull = false;
     await timers.pass(0);
-    return decodeProtections(storage.value);
+    return decodeProtections(storage.values.get(PROTECTIONS_KEY)!);
   }
-  return { storage, onOutdated, reviewWithRoom };
+  return { onOutdated, reviewWithRoom };
 }
 
 it('opens the cluster once there is room', async () => {
-  const { onOutdated, reviewWithRoom } = await startWhileFull();
+  const { onOutdated, reviewWithRoom } = await startOn(fullStorage());
   expect(await reviewWithRoom()).toEqual(UNPROTECTED);
   expect(onOutdated).not.toHaveBeenCalled();
 });
 
 it('yields to tokens that another node has recorded meanwhile', async () => {
-  const { storage, onOutdated, reviewWithRoom } = await startWhileFull();
-  storage.value = encodeProtections(closedFor('new'));
+  const storage = fullStorage();
+  const { onOutdated, reviewWithRoom } = await startOn(storage);
+  storage.values.set(PROTECTIONS_KEY, encodeProtections(closedFor('new')));
   expect(await reviewWithRoom()).toEqual(closedFor('new'));
   expect(onOutdated.mock.calls[0]?.[0].message).toContain('requires tokens');
 });
+
+it.each(['before', 'after'])(
+  'is not repeated by a supervisor if tokens return %s the record',
+  async (when) => {
+    const storage = fullStorage();
+    const close = () => storage.values.set(PROTECTIONS_KEY, encodeProtections(closedFor('new')));
+    const { reviewWithRoom } = await startOn(storage);
+    if (when === 'before') close();
+    await reviewWithRoom();
+    close();
+    await expect(startOn(storage)).rejects.toThrow('used up this override');
+  },
+);
