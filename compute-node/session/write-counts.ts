@@ -8,7 +8,7 @@ import { objectChangeOf } from '../engine/sql/object-change.ts';
 import { mayWriteRows } from '../engine/sql/prefilters.ts';
 import { rowStatementOf } from '../engine/sql/row-statements.ts';
 import { statementsIn, statementTokens } from '../engine/sql/script.ts';
-import { mayReadWriteCounts, writeCountsIn } from '../engine/sql/text.ts';
+import { earlierCountsIn, mayReadWriteCounts } from '../engine/sql/text.ts';
 import { keywordOf } from '../engine/sql/syntax.ts';
 import { verbOf } from '../engine/sql/words.ts';
 import { SessionError } from './errors.ts';
@@ -114,10 +114,9 @@ function countsIn(sql: string): CountUse {
   const verb = verbOf(sql);
   const [inserts, writes] = [INSERTS.test(verb), WRITES.test(verb)];
   const fills = objectChangeOf(sql)?.type === 'TABLE' && words.includes('SELECT');
-  // A definition only stores its calls, and RETURNING sees the statement's own row.
+  // A definition only stores its calls.
   const isStored = /^(?:CREATE|ALTER|EXPLAIN)$/.test(verb) && !fills;
-  const end = inserts && words.includes('RETURNING') ? words.indexOf('RETURNING') : words.length;
-  const called = isStored ? [] : writeCountsIn(tokens.slice(0, end));
+  const called = isStored ? [] : earlierCountsIn(sql);
   const rows = inserts ? rowStatementOf(tokens) : null;
   // REPLACE always inserts, but an ON CONFLICT clause may not.
   const mayInsertNothing = rows?.conflictAction === 'IGNORE' || rows?.hasUpsert === true;

@@ -1,7 +1,7 @@
 /** Classifies statements by their first words. */
 import { foldName } from './names.ts';
 import { pragmaOf, usesPragma } from './pragma-statement.ts';
-import { statementsIn } from './script.ts';
+import { statementsIn, statementTokens } from './script.ts';
 import { keywordOf, textsOf } from './syntax.ts';
 import { type Token, tokensOf } from './tokens.ts';
 import { transactionStatementOf } from './transaction-statement.ts';
@@ -40,8 +40,17 @@ export function mayReadWriteCounts(sql: string): boolean {
   );
 }
 
+/** Returns those that a statement reads from earlier ones. The RETURNING of an insert sees the statement's own row. */
+export function earlierCountsIn(sql: string): readonly string[] {
+  if (!MAY_CALL_COUNT.test(sql)) return [];
+  const tokens = statementTokens(sql);
+  const inserts = ['INSERT', 'REPLACE'].includes(verbOf(sql));
+  const returning = inserts ? tokens.findIndex((token) => keywordOf(token) === 'RETURNING') : -1;
+  return writeCountsIn(returning === -1 ? tokens : tokens.slice(0, returning));
+}
+
 /** Returns those of the three functions that the tokens call. A table may be named `changes` too. */
-export function writeCountsIn(tokens: readonly Token[]): readonly string[] {
+function writeCountsIn(tokens: readonly Token[]): readonly string[] {
   return tokens
     .filter((_, at) => keywordOf(tokens[at + 1]) === '(' && NO_ARGUMENTS.includes(keywordOf(tokens[at + 2])))
     .map(({ text }) => foldName(text))

@@ -18,7 +18,7 @@ const FUNCTIONS = [
 type Replaced = (typeof FUNCTIONS)[number];
 
 /** Returns true if the running statement fails with this failure, and false if it may read 0. */
-type Refusal = (failed: SqlFailure) => boolean;
+type Refusal = (name: string, failed: SqlFailure) => boolean;
 
 /** SQLITE_UTF8 and SQLITE_INNOCUOUS, so that a schema can use the functions. */
 const FLAGS = 0x1 | 0x20_0000;
@@ -56,14 +56,14 @@ export class LastWrite {
     const { c } = this.#lib;
     const failed = failure(
       'BAD_REQUEST',
-      `a view, a default or a trigger reads ${name}(), which no ${setBy} on this connection has set`,
+      `a view, a default, a trigger or RETURNING reads ${name}(), which no ${setBy} on this connection has set`,
       { nextStep: `Send the ${setBy} and this statement in one batch() or transaction.` },
     );
     return this.#lib.callback('v(pip)', (context: Pointer) => {
       const database = c.sqlite3_user_data(context);
       const value = c[read](database);
       if (value !== unset) c.sqlite3_result_int64(context, value);
-      else if (this.#refusals.get(database)?.(failed) === true)
+      else if (this.#refusals.get(database)?.(name, failed) === true)
         c.sqlite3_result_error_code(context, CODE_ERROR);
       else c.sqlite3_result_int64(context, 0n);
       return 0;

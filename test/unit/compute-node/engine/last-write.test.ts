@@ -17,14 +17,24 @@ beforeEach(async () => {
   expect(h.script(h.connect(), schema)).toBe(null);
 });
 
-it.each([...USES, 'DELETE FROM line'])('fails on a connection that has not inserted: %s', (sql) => {
-  const c = h.connect();
-  expect(h.errorOf(c, sql)).toMatchObject({
-    code: 'BAD_REQUEST',
-    nextStep: expect.stringContaining('batch()'),
-  });
-  expect(h.rows(c, 'SELECT *, last_insert_rowid() FROM line')).toEqual([[1n, 0n, 0n]]);
-});
+/** The session lets these statements' own calls pass, which says nothing about those that they do not show. */
+const BESIDE_OWN_CALLS = [
+  'INSERT INTO line DEFAULT VALUES RETURNING last_insert_rowid()',
+  'INSERT INTO line (note) VALUES (total_changes())',
+  'DELETE FROM line WHERE changes() >= 0',
+];
+
+it.each([...USES, ...BESIDE_OWN_CALLS, 'DELETE FROM line'])(
+  'fails on a connection that has not inserted: %s',
+  (sql) => {
+    const c = h.connect();
+    expect(h.errorOf(c, sql)).toMatchObject({
+      code: 'BAD_REQUEST',
+      nextStep: expect.stringContaining('batch()'),
+    });
+    expect(h.rows(c, 'SELECT *, last_insert_rowid() FROM line')).toEqual([[1n, 0n, 0n]]);
+  },
+);
 
 it.each(USES)('has the rowid after an insert, even if that is 0: %s', (sql) => {
   for (const id of [0n, 7n]) {
@@ -32,6 +42,10 @@ it.each(USES)('has the rowid after an insert, even if that is 0: %s', (sql) => {
     h.ok(c, ['INSERT INTO sale VALUES (?)', id]);
     expect(h.rows(c, sql)[0]).toEqual([id]);
   }
+});
+
+it("gives an insert's RETURNING the rowid of its own row", () => {
+  expect(h.rows(h.connect(), 'INSERT INTO sale VALUES (7) RETURNING last_insert_rowid()')).toEqual([[7n]]);
 });
 
 const COUNTS = `CREATE TABLE audit (rows DEFAULT (changes())); CREATE VIEW changed AS SELECT changes();
@@ -45,6 +59,7 @@ it.each([
   ['SELECT * FROM changed', 'SELECT * FROM changed'],
   ['INSERT INTO audit DEFAULT VALUES', 'SELECT * FROM audit'],
   ['INSERT INTO sale DEFAULT VALUES', 'SELECT * FROM audit'],
+  ['INSERT INTO sale DEFAULT VALUES RETURNING last_insert_rowid()', 'SELECT * FROM audit'],
 ])('has changes() only after a write, even one of no rows: %s', (sql, query) => {
   expect(h.script(h.connect(), COUNTS)).toBe(null);
   expect(h.errorOf(h.connect(), sql)).toMatchObject({ message: expect.stringContaining('reads changes()') });
