@@ -17,7 +17,7 @@ import type { PgConfig } from '../../../src/register/values.ts';
 import { nameOfIncarnation } from '../../cluster/incarnation.ts';
 import type { VolumeDirectory } from '../../cluster/io/directory.ts';
 import { pause } from '../../cluster/io/pause.ts';
-import { peekPgs } from '../../cluster/io/primary-survey.ts';
+import { peekPgs, VolumeHeld } from '../../cluster/io/primary-survey.ts';
 import type { StorageLinks } from '../../cluster/io/storage-links.ts';
 import type { OpenVolumes } from '../open.ts';
 import type { OpenedVolume } from '../registry.ts';
@@ -116,7 +116,7 @@ export class StrandedTaker {
       const isUsable = (node: NodeId): boolean => this.#isUsable(node, report);
       if (named.registerMembers.filter(isUsable).length >= WRITE_QUORUM && isWriteQuorum(pgs, isUsable)) {
         this.#accepted.add(name);
-        await volumes.get(name);
+        await this.#open(name);
         logger.log('warn', 'took over a volume whose primary had no write quorum', fields);
       }
     } catch (error) {
@@ -129,5 +129,16 @@ export class StrandedTaker {
     this.#accepted.delete(name);
     await pause(timers, RETRY_MS);
     this.#considered.delete(name);
+  }
+
+  /** The first request may join a client's opening, whose survey has still counted the primary's heartbeats. */
+  async #open(name: string): Promise<void> {
+    const { volumes } = this.#options;
+    try {
+      await volumes.get(name);
+    } catch (error) {
+      if (!(error instanceof VolumeHeld)) throw error;
+      await volumes.get(name);
+    }
   }
 }

@@ -1,13 +1,17 @@
 /** Which volumes a primary reports as stranded, and when another node considers them. The simulator tests the moves. */
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
+import { VolumeHeld } from '../../../../../compute-node/cluster/io/primary-survey.ts';
 import {
   findStranded,
   StrandedTaker,
   type StrandedTakerOptions,
 } from '../../../../../compute-node/volumes/partitions/stranded.ts';
 import type { OpenedVolume } from '../../../../../compute-node/volumes/registry.ts';
+import { silentLogger } from '../../../../../src/adapters/logger.ts';
+import { TidemarkError } from '../../../../../src/base/errors.ts';
 import type { NodeId } from '../../../../../src/log/lsn.ts';
 import { MAX_REPORTED, type PeerReport } from '../../../../../src/messages/peer-reports.ts';
+import { ManualTimers } from '../../../../support/manual-timers.ts';
 
 const nodes = (ids: string): NodeId[] => [...ids] as NodeId[];
 
@@ -69,4 +73,31 @@ it('leaves the primary time to reconnect after an outage', () => {
 it('takes no volume that it would report itself', () => {
   expect(considers(FOUR_ANSWER, { refusing: 'c' })).toBe(false);
   expect(considers(FOUR_ANSWER, { full: 'c' })).toBe(false);
+});
+
+it("opens the volume again at once if it has joined a client's opening that was bound to fail", async () => {
+  const isAccepted: boolean[] = [];
+  const get = vi.fn(async () => {
+    isAccepted.push(taker.hasAccepted('main'));
+    if (isAccepted.length === 1) throw new VolumeHeld('main', { computeId: 'other', url: '', ageMs: 0 });
+  });
+  const unreachable = {
+    call: () => Promise.reject(new TidemarkError('UNAVAILABLE', 'no manifest is needed')),
+  };
+  const taker = new StrandedTaker({
+    directory: { cluster: { clusterId: 'cluster' } },
+    links: {
+      clients: new Map(nodes('abcdef').map((node) => [node, unreachable])),
+      heartbeats: { health: { silentFor: () => new Set() }, shortages: new Set() },
+    },
+    volumes: {
+      get,
+      lookup: async () => ({ name: 'main', volume: 'vol00000', registerMembers: nodes('abcdef') }),
+    },
+    timers: new ManualTimers(),
+    logger: silentLogger,
+  } as unknown as StrandedTakerOptions);
+  taker.onTick(4_000, [{ computeId: 'other', strandedVolumes: ['main'], refusingNodes: [] } as never]);
+  await expect.poll(() => taker.hasAccepted('main') || get.mock.calls.length === 0).toBe(false);
+  expect(isAccepted).toEqual([true, true]);
 });
