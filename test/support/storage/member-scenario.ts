@@ -80,6 +80,8 @@ export class MemberScenario {
   retention: RetentionValue = this.volume.retention(0);
   answered = 0;
   changes = 0;
+  /** Until its peers have stored its first report, a node that has lost its disk passes for a new one (ADR 5). */
+  private readonly rememberedAtMs: number;
   private nextPin = 1;
   private readonly down = new Set<NodeId>();
   /** Requests of old configurations, which are replayed as late messages. */
@@ -104,6 +106,7 @@ export class MemberScenario {
       ringEntries: 4 + this.pick(60),
     });
     for (const node of this.cluster.nodeIds) this.joinCluster(node);
+    this.rememberedAtMs = this.cluster.nowMs + 1_000;
     this.install();
   }
 
@@ -226,6 +229,7 @@ export class MemberScenario {
 
   private lose(): void {
     const node = this.cluster.nodeIds[this.pick(this.cluster.nodeIds.length)] as NodeId;
+    if (this.cluster.nowMs < this.rememberedAtMs) return;
     if (this.down.size > 0 || !this.volume.members.every((member) => this.mayHurt(member))) return;
     this.cluster.wipe(node);
     this.cluster.advance(100);
