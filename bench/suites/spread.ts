@@ -66,7 +66,8 @@ async function measureSpread(context: SuiteContext): Promise<SuiteOutcome> {
       context.say(`Spreading ${kind}s over the customers, round ${round} of ${context.load.rounds}…`);
       for (const one of cases) {
         if (one.size === 1) await untilAtRest([...cluster.pids, ...(peer?.pids ?? [])]);
-        if (one.system !== peer && !one.isSkewed) await warmUp(one.system, 'select', one.size);
+        // PostgreSQL's connections need this too: after a rest, each first checks all of its prepared statements.
+        if (!one.isSkewed) await warmUp(one.system, 'select', one.size);
         one.rounds[kind].push(await measure(context, one, kind));
       }
     }
