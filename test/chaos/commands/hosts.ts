@@ -76,6 +76,8 @@ interface RoundOptions {
   readonly lasting?: readonly ProcessName[];
   /** Waits until empty nodes have their copies, as this compute node sees it. Many volumes need that time. */
   readonly untilCopied?: (compute: ComputeNodeName) => Promise<void>;
+  /** How long those copies may take. A node logs its recovery only after the last one. */
+  readonly copyLimitMs?: number;
 }
 
 export class Round {
@@ -183,7 +185,7 @@ export class Round {
         const { length } = await stage.cluster.log(node);
         this.#replaced.set(node, { ...stage.cluster.letEnd(node), logFrom: length });
         await stage.start(node);
-        await this.#awaitLog(node, 'recovered lost state', length);
+        await this.#awaitLog(node, 'recovered lost state', length, this.#options.copyLimitMs);
       }),
     );
     await this.#options.untilCopied?.(this.#compute === 'compute-1' ? 'compute-2' : 'compute-1');
@@ -205,9 +207,9 @@ export class Round {
     }
   }
 
-  async #awaitLog(node: StorageNodeName, text: string, from: number): Promise<void> {
+  async #awaitLog(node: StorageNodeName, text: string, from: number, limitMs = LOG_LIMIT_MS): Promise<void> {
     const { stage, report } = this.#trial;
-    for (const endMs = performance.now() + LOG_LIMIT_MS; performance.now() < endMs; await stage.sleep(200))
+    for (const endMs = performance.now() + limitMs; performance.now() < endMs; await stage.sleep(200))
       if ((await stage.cluster.log(node)).includes(text, from)) return;
     report(`${node} never logged '${text}'`);
   }

@@ -16,7 +16,7 @@ import { tidemark } from '../operator.ts';
 import { Hosts } from '../places/hosts.ts';
 import { LoopDisks } from '../places/loop-disks.ts';
 import type { CommandContext, Report } from '../report.ts';
-import { Admin } from '../soak/admin.ts';
+import { Admin, LIMIT_MS } from '../soak/admin.ts';
 import * as bounds from '../soak/bounds.ts';
 import { CONTENT, Customers } from '../soak/customers.ts';
 import { Gauges, mebibytesIn } from '../soak/gauges.ts';
@@ -291,6 +291,7 @@ class Soak {
     await new Round({ stage, random, served, recovered, report }, this.#hosts, {
       lasting: LASTING,
       untilCopied: (compute) => this.#untilSixCopies(compute),
+      copyLimitMs: LIMIT_MS,
     }).play(kind === 'replacement');
     if (kind === 'replacement') this.#counts.replacements += 1;
   }

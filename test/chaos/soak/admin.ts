@@ -1,7 +1,7 @@
 /** Requests to the compute nodes that are repeated until the faults let them through. */
 import type { Trial } from '../trial.ts';
 
-const LIMIT_MS = 600_000;
+export const LIMIT_MS = 600_000;
 const REQUEST_LIMIT_MS = 30_000;
 const RETRY_MS = 1_000;
 
