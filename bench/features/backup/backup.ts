@@ -8,6 +8,7 @@ import type { BackupStatus } from '../../../compute-node/features/backup/status.
 import { measure, spreadText } from '../../contest.ts';
 import type { AdminDriver } from '../../drivers/admin.ts';
 import { importTable, MB, TABLE } from '../../imported-table.ts';
+import { request } from '../../many-volumes.ts';
 import { LIKE_UP, ownCluster } from '../../own-cluster.ts';
 import { metric } from '../../report.ts';
 import type { Suite } from '../../suite.ts';
@@ -24,8 +25,7 @@ const MEGABYTES = { quick: 250, full: 1_000 };
 const CLIENTS = 64;
 /** The load updates only this many rows, which the cache holds. */
 const HOT_ROWS = 10_000;
-/** The samples begin when the backup has some of the load's commits. */
-const SAMPLE = { afterMs: 1_000, pauseMs: 70 };
+const SAMPLE_PAUSE_MS = 70;
 
 export const backup: Suite = {
   name: 'backup',
@@ -49,8 +49,9 @@ export const backup: Suite = {
 
     context.say('Measuring the lag…');
     await admin.settled();
-    const durationMs = SAMPLE.afterMs + context.load.rounds * context.load.durationMs;
+    const durationMs = context.load.rounds * context.load.durationMs;
     const writers = workloadContender(updates(TABLE, Math.min(rows, HOT_ROWS)), wsWay(target));
+    await request(target, `UPDATE ${TABLE} SET v = '' WHERE id = 1`);
     const [agesMs] = await Promise.all([
       sampleAges(admin, performance.now() + durationMs),
       measure(writers, CLIENTS, { warmUpMs: 0, durationMs }),
@@ -64,13 +65,17 @@ export const backup: Suite = {
   },
 };
 
-/** Under full load commits are continuous, so the age of the newest restorable commit is the lag. */
+/**
+ * Under full load commits are continuous, so the age of the newest restorable commit is the lag. Call it right after
+ * the first of them: the idle time before that is no lag.
+ */
 async function sampleAges(admin: AdminDriver, untilMs: number): Promise<number[]> {
   const agesMs: number[] = [];
-  for (await sleep(SAMPLE.afterMs); performance.now() < untilMs; await sleep(SAMPLE.pauseMs)) {
+  const firstCommitAtMs = Date.now();
+  for (; performance.now() < untilMs; await sleep(SAMPLE_PAUSE_MS)) {
     const { volumes } = await admin.json<BackupStatus>('GET', '/-/backup');
     const newest = volumes.find(({ name }) => name === VOLUME)?.backup?.restorable.at(-1)?.to;
-    agesMs.push(Date.now() - (newest?.micros ?? 0) / 1_000);
+    agesMs.push(Date.now() - Math.max(firstCommitAtMs, (newest?.micros ?? 0) / 1_000));
   }
   return agesMs;
 }
