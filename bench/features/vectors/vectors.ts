@@ -13,8 +13,10 @@ import { Timings } from '../../timings.ts';
 
 const DIMENSIONS = 384;
 const K = 10;
-const QUICK = { rows: 10_000, sampleRows: 300, queries: 9 };
-const FULL = { rows: 100_000, sampleRows: 2_000, queries: 21 };
+const QUICK = { rows: 10_000, sampleRows: 300 };
+const FULL = { rows: 100_000, sampleRows: 2_000 };
+/** The first five or so run while V8 compiles the search, and must not decide the median. */
+const QUERIES = 41;
 const ROWS_PER_INSERT = 100;
 /** Like real embeddings, the vectors lie around topics, so the nearest rows are close together. */
 const TOPICS = 200;
@@ -29,7 +31,7 @@ export const vectors: Suite = {
   name: 'vectors',
   about: 'searching and building a vector index, beside the libsql package',
   run: async (context) => {
-    const { rows, sampleRows, queries } = context.isQuick ? QUICK : FULL;
+    const { rows, sampleRows } = context.isQuick ? QUICK : FULL;
     const { own, target } = await context.cluster();
     const [connection, database] = [await WsConnection.open(target), openPlain(':memory:')];
     for (const open of [connection, database]) context.closeLater(() => void open.close());
@@ -49,7 +51,7 @@ export const vectors: Suite = {
     if (own !== null) await untilAtRest(own.storagePids);
     context.say('Searching…');
     let hits = 0;
-    for (let i = 1; i <= queries; i += 1) {
+    for (let i = 1; i <= QUERIES; i += 1) {
       const query = vectorLiteral(rows + i);
       const search = `SELECT id FROM vector_top_k('bench_vectors_near', ${query}, ${K})`;
       const found = await timings.time('vector_top_k', () => ours(search));
@@ -63,7 +65,7 @@ export const vectors: Suite = {
     const relative = (step: string, to: string): number => timings.medianMs(step) / timings.medianMs(to);
     return timings.outcome(`Top ${K} of ${rows} × ${DIMENSIONS}`, [
       atMost(`top ${K}, to libSQL's exact scan`, 0.6, '×', relative('vector_top_k', 'libSQL, scan')),
-      atLeast(`recall of the top ${K}`, 1, '', hits / queries / K),
+      atLeast(`recall of the top ${K}`, 1, '', hits / QUERIES / K),
       atLeast(
         "speed of building the index, to libSQL's",
         50,
