@@ -74,10 +74,11 @@ type RoundTrial = Pick<Trial, 'stage' | 'random' | 'served' | 'report'> & { reco
 interface RoundOptions {
   /** The round ends none of these processes. At most two of them may be storage nodes. */
   readonly lasting?: readonly ProcessName[];
-  /** Waits until empty nodes have their copies, as this compute node sees it. Many volumes need that time. */
-  readonly untilCopied?: (compute: ComputeNodeName) => Promise<void>;
-  /** How long those copies may take. A node logs its recovery only after the last one. */
-  readonly copyLimitMs?: number;
+  /** With many volumes, the round waits for the copies of empty nodes, which log their recovery only after the last. */
+  readonly copies?: {
+    readonly limitMs: number;
+    untilCompleteAt(compute: ComputeNodeName): Promise<void>;
+  };
 }
 
 export class Round {
@@ -185,10 +186,10 @@ export class Round {
         const { length } = await stage.cluster.log(node);
         this.#replaced.set(node, { ...stage.cluster.letEnd(node), logFrom: length });
         await stage.start(node);
-        await this.#awaitLog(node, 'recovered lost state', length, this.#options.copyLimitMs);
+        await this.#awaitLog(node, 'recovered lost state', length, this.#options.copies?.limitMs);
       }),
     );
-    await this.#options.untilCopied?.(this.#compute === 'compute-1' ? 'compute-2' : 'compute-1');
+    await this.#options.copies?.untilCompleteAt(this.#compute === 'compute-1' ? 'compute-2' : 'compute-1');
     await this.#separate(this.#machinesOf(this.#victims), this.#machinesOf(healthy));
   }
 

@@ -290,8 +290,7 @@ class Soak {
     if (kind === 'repair') return this.#repair().then(recovered);
     await new Round({ stage, random, served, recovered, report }, this.#hosts, {
       lasting: LASTING,
-      untilCopied: (compute) => this.#untilSixCopies(compute),
-      copyLimitMs: LIMIT_MS,
+      copies: { limitMs: LIMIT_MS, untilCompleteAt: (compute) => this.#untilSixCopies(compute) },
     }).play(kind === 'replacement');
     if (kind === 'replacement') this.#counts.replacements += 1;
   }
