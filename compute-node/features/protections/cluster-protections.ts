@@ -100,6 +100,8 @@ export class ClusterProtections {
         nextStep: 'Remove --override-protection now, so that no later start repeats it.',
       });
     }
+    if (!this.#isOverrideUsedUp)
+      options.logger.log('warn', 'the storage nodes could not record yet that this override is used up');
     this.#timer = options.timers.after(0, () => this.#beginReviews());
   }
 
