@@ -16,8 +16,10 @@ export const RUNS = {
   spread: ['--quick'],
   'quorum-3': [],
   design: ['--quick', '--megabytes', '300'],
+  bulk: ['--cases', 'history,restart,scan,refill,rewrite'],
   failover: ['--quick'],
   proxy: ['--quick'],
+  overload: ['--storage-processes', '1'],
 } as const satisfies Record<string, readonly string[]>;
 
 export type RunName = keyof typeof RUNS;

@@ -281,8 +281,7 @@ function beyondMemoryTable(): string {
 }
 
 function customersTable(): string {
-  // PostgreSQL's turn with one customer is not valid in this report: it stalled on cold connections.
-  const ours = spread.filter(({ system, size }) => system === 'Tidemark' && size > 1);
+  const ours = spread.filter(({ system, size }) => system === 'Tidemark');
   return tableOf(
     'spread',
     [
