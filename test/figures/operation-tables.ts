@@ -1,6 +1,5 @@
 /** Makes the tables of clones, backtracks, failovers and the other operations. */
 import { type Cost, cpuMsOf } from '../../bench/bulk/cost-meter.ts';
-import { median } from '../../bench/contest.ts';
 import type { DesignResult } from '../../bench/suites/design.ts';
 import { commandOf, resultsOf } from './runs.ts';
 import { originOf, required, table, tableOf, text } from './format.ts';

@@ -281,7 +281,7 @@ function beyondMemoryTable(): string {
 }
 
 function customersTable(): string {
-  const ours = spread.filter(({ system, size }) => system === 'Tidemark');
+  const ours = spread.filter(({ system }) => system === 'Tidemark');
   return tableOf(
     'spread',
     [
