@@ -1,10 +1,11 @@
 /** Makes the tables of clones, backtracks, failovers and the other operations. */
 import { type Cost, cpuMsOf } from '../../bench/bulk/cost-meter.ts';
+import { MB } from '../../bench/imported-table.ts';
 import type { DesignResult } from '../../bench/suites/design.ts';
+import { MIB } from '../../src/base/limits.ts';
 import { commandOf, resultsOf } from './runs.ts';
 import { originOf, required, table, tableOf, text } from './format.ts';
 
-const MIB = 2 ** 20;
 const { design } = resultsOf<{ design: DesignResult[] }>('design');
 
 const sizeText = (megabytes: number): string =>
@@ -59,7 +60,7 @@ export function bulkTable(): string {
     Object.entries(costs).map(([step, cost]) => [
       titles[step] ?? step,
       cost.wallMs / 1_000,
-      cpuMsOf(cost) / (sizeBytes / 1e6),
+      cpuMsOf(cost) / (sizeBytes / MB),
     ]),
   );
   const peakOf = (role: 'compute' | 'storage'): string =>
